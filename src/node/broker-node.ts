@@ -7,13 +7,7 @@
  */
 import type { Coordinator } from '../../coordination/coordinator.ts'
 import type { InterestExchange } from '../../gossip/interest-exchange.ts'
-import type { TrieLocalIndex } from '../../routing/index/local-index.ts'
-import type { LocalRouter } from '../../routing/local-router.ts'
-import type { MeshRouter } from '../../routing/mesh-router.ts'
 import type { PeerForwarder } from '../../routing/forward/peer-forwarder.ts'
-import type { PublishTracer } from '../../routing/trace/publish-tracer.ts'
-import type { HashedRemoteIndex } from '../../routing/index/remote-index.ts'
-import type { SharedGroups } from '../../routing/index/shared-groups.ts'
 import type { RetainedReplication } from '../../routing/retained/retained-replication.ts'
 import { ClusterClock } from '../../core/cluster-clock.ts'
 import { errorMessage } from '../../core/errors.ts'
@@ -28,33 +22,25 @@ import type { HealthReport } from '../schemas/admin/health.ts'
 import { reportOf } from '../health/health-report.ts'
 import { brokerFindings } from './operator/broker-findings.ts'
 import { counted } from '../../core/plural.ts'
-import type { InboundLinks } from '../mqtt/bridges/inbound-links.ts'
 import type { MqttBroker } from '../mqtt/mqtt-broker.ts'
 import type { Session } from '../mqtt/session/session.ts'
 import { assembleCluster, assembleReplication, describeMember } from './assembly/cluster-parts.ts'
 import { assembleFeatures, type Features } from './assembly/features.ts'
-import { assembleMqtt } from './assembly/mqtt-parts.ts'
+import { assembleMqtt, type CoreParts } from './assembly/mqtt-parts.ts'
 import { assembleOperator } from './assembly/operator-parts.ts'
 import { assembleRouting } from './assembly/routing-parts.ts'
 import { willPublisherOf } from './assembly/will-parts.ts'
-import type { OfflineNodes } from './offline-nodes.ts'
 import type { BrokerControl } from './operator/broker-control.ts'
 import type { BrokerAddresses, BrokerOptions, BrokerPorts } from './broker-ports.ts'
 import { brokerReadiness, workersReadiness, type Phase } from './operator/broker-readiness.ts'
-import type { ClientHistory } from './operator/client-history.ts'
-import type { ClusterEventLog } from './events/cluster-event-log.ts'
 import { describeCluster } from './operator/cluster-status.ts'
 import { ownReplicaMetrics } from './metrics/replica-metrics.ts'
 import { nodeMetrics } from './metrics/node-metrics.ts'
 import { JournalUpgrade } from './replication/journal-upgrade.ts'
 import { PropertySharing } from './replication/property-sharing.ts'
 import type { ReplicaManager } from './replication/replica-manager.ts'
-import type { NodeEventReporter } from './events/node-event-reporter.ts'
 import type { OperatorMessages } from './operator/operator-messages.ts'
 import { prepareRestart, type RestartOptions } from './drain/planned-restart.ts'
-import type { SessionEviction } from './rebalance/session-eviction.ts'
-import type { RoutingInspector } from './operator/routing-inspector.ts'
-import type { TopicSampler } from './operator/topic-sampler.ts'
 import { DiskWatchdog } from './disk-watchdog.ts'
 import { loadJournals } from './load-journals.ts'
 import { MeshPeers } from './mesh-peers.ts'
@@ -69,33 +55,22 @@ const WILLS_TIMEOUT_MS = 2000
 export const STALLED_CLOSE_MS = 3000
 
 export class BrokerNode implements NodeStatusSource {
+  /** Everything that the assembly has built. The parts that are used most also have fields of their own. */
+  readonly parts: CoreParts & Features & ReturnType<typeof assembleOperator>
   readonly coordinator: Coordinator
   readonly interest: InterestExchange
-  readonly localIndex: TrieLocalIndex
-  readonly remoteIndex: HashedRemoteIndex
-  readonly localRouter: LocalRouter
-  readonly sharedGroups: SharedGroups
-  readonly router: MeshRouter
   readonly forwarder: PeerForwarder
   readonly mqtt: MqttBroker
   readonly retainedReplication: RetainedReplication
   readonly control: BrokerControl
-  readonly routing: RoutingInspector
   readonly messages: OperatorMessages
-  readonly history: ClientHistory
-  readonly tracer: PublishTracer
-  readonly topics: TopicSampler
-  readonly offlineNodes: OfflineNodes
   readonly features: Features
   readonly diskWatchdog: DiskWatchdog
   /** Set before a stop that nobody requested. The node is then not retired, so that its peers report it as down. */
   hasFailed = false
   readonly #lifecycles: readonly Feature[]
-  readonly #links: InboundLinks
   readonly #ports: BrokerPorts & { readonly clock: ClusterClock }
   readonly #options: BrokerOptions
-  readonly #events: ClusterEventLog
-  readonly #nodeEvents: NodeEventReporter
   readonly #metrics: readonly Metric[]
   readonly #onServing: (() => void)[] = []
   readonly #onFailed: ((error: Error) => void)[] = []
@@ -105,7 +80,6 @@ export class BrokerNode implements NodeStatusSource {
   readonly #propertySharing: PropertySharing
   readonly #routeRecovery: RouteRecovery
   readonly #meshPeers: MeshPeers
-  readonly #eviction: SessionEviction | undefined
   #phase: Phase = 'new'
   #storeError: string | undefined
   #loadReports: Timer | undefined
@@ -114,26 +88,13 @@ export class BrokerNode implements NodeStatusSource {
     const ports = (this.#ports = { ...systemPorts, clock: new ClusterClock(systemPorts.clock) })
     this.#options = options
     const cluster = assembleCluster(ports, options)
-    this.coordinator = cluster.coordinator
-    this.#events = cluster.eventLog
-    this.#nodeEvents = cluster.nodeEvents
-
     const routing = assembleRouting(ports, options, cluster)
-    this.localIndex = routing.localIndex
-    this.remoteIndex = routing.remoteIndex
-    this.interest = routing.interest
-    this.localRouter = routing.localRouter
-    this.forwarder = routing.forwarder
-    this.offlineNodes = routing.offlineNodes
-    this.sharedGroups = routing.sharedGroups
-    this.router = routing.router
-    this.tracer = routing.tracer
-
-    const mqtt = assembleMqtt(ports, options, cluster, routing)
-    this.mqtt = mqtt.mqtt
-    this.retainedReplication = mqtt.retainedReplication
-    this.#links = mqtt.links
-    this.history = mqtt.history
+    const core = { ...cluster, ...routing, ...assembleMqtt(ports, options, cluster, routing) }
+    this.coordinator = core.coordinator
+    this.interest = core.interest
+    this.forwarder = core.forwarder
+    this.mqtt = core.mqtt
+    this.retainedReplication = core.retainedReplication
     this.#routeRecovery = new RouteRecovery({ ...ports, interest: this.interest, mqtt: this.mqtt })
     this.#propertySharing = new PropertySharing(ports)
     this.#replicaManager = assembleReplication(ports, options, cluster, this.#propertySharing)
@@ -142,15 +103,12 @@ export class BrokerNode implements NodeStatusSource {
     this.#meshPeers = new MeshPeers({ ...cluster.context, leaseTtlMs: options.coordination.leaseTtlMs })
 
     const isServing = (): boolean => this.#phase === 'serving'
-    const parts = { ...cluster, ...routing, ...mqtt }
-    this.features = assembleFeatures(ports, options, parts)
+    this.features = assembleFeatures(ports, options, core)
     this.#lifecycles = Object.values(this.features).filter(feature => feature !== undefined)
-    const operator = assembleOperator(ports, options, { ...parts, ...this.features }, isServing)
+    const operator = assembleOperator(ports, options, { ...core, ...this.features }, isServing)
     this.control = operator.control
-    this.routing = operator.inspector
-    this.topics = operator.topics
     this.messages = operator.messages
-    this.#eviction = operator.eviction
+    this.parts = { ...core, ...this.features, ...operator }
 
     const replicaMetrics =
       ports.replication?.isReplicated === true
@@ -161,7 +119,7 @@ export class BrokerNode implements NodeStatusSource {
           )
         : []
     this.#metrics = [
-      ...nodeMetrics(parts, () => this.#meshPeers.unreachable.length),
+      ...nodeMetrics(core, () => this.#meshPeers.unreachable.length),
       ...replicaMetrics,
       this.control.handover.metric,
       ...damageMetrics(ports.integrity.report),
@@ -176,13 +134,7 @@ export class BrokerNode implements NodeStatusSource {
     const { transport, clock } = this.#ports
     this.#phase = 'joining'
     await this.#loadFeatures('restore')
-    const { interestLoaded } = await loadJournals(
-      this,
-      clock.timeline,
-      this.#ports,
-      this.#options,
-      whenPromoted,
-    )
+    const { interestLoaded } = await loadJournals(this.parts, this.#ports, this.#options, whenPromoted)
     this.retainedReplication.restore()
     const { standIn } = this.#options
     if (standIn !== undefined) this.coordinator.leadership.resign()
@@ -209,7 +161,7 @@ export class BrokerNode implements NodeStatusSource {
     await interestLoaded
     await this.interest.load(this.#peers().length)
     transport.start(this.#options.nodeId, incarnation)
-    this.router.start(incarnation)
+    this.parts.router.start(incarnation)
     this.retainedReplication.start(incarnation, () => this.#receivesChanges())
     this.interest.start(this.#options.nodeId, incarnation)
     this.coordinator.mode.serve(this.interest.feeds, () => this.control.etcdModeLoad())
@@ -305,8 +257,7 @@ export class BrokerNode implements NodeStatusSource {
   }
 
   clusterStatus(): ClusterStatus {
-    const { transport } = this.#ports
-    return describeCluster({ broker: this, transport, events: this.#events, options: this.#options })
+    return describeCluster(this.parts, this.copy, this.#ports.transport, this.#options)
   }
 
   healthReport(): HealthReport {
@@ -333,11 +284,11 @@ export class BrokerNode implements NodeStatusSource {
     this.#phase = 'stopping'
     this.#ports.restartNotice?.stopRenewing()
     this.control.stop()
-    this.#eviction?.stop()
+    this.parts.eviction?.stop()
     for (const feature of this.#lifecycles.toReversed()) feature.stop()
-    this.#links.stop()
-    this.tracer.close()
-    this.topics.stop()
+    this.parts.links.stop()
+    this.parts.tracer.close()
+    this.parts.topics.stop()
     this.#ports.clock.timeline.stop()
     this.diskWatchdog.stop()
     this.#loadReports?.cancel()
@@ -346,7 +297,7 @@ export class BrokerNode implements NodeStatusSource {
     if (this.mqtt.ingress.hook !== undefined) await this.mqtt.ingress.hook.whenWillsSettled()
     const willsConfirmed = this.mqtt.sessions.wills.whenAllConfirmed(WILLS_TIMEOUT_MS)
     if (willsConfirmed !== undefined) await willsConfirmed
-    this.#nodeEvents.leaving()
+    this.parts.nodeEvents.leaving()
     this.#routeRecovery.stop()
     this.#meshPeers.stop()
     this.interest.stop()
@@ -367,27 +318,27 @@ export class BrokerNode implements NodeStatusSource {
     this.coordinator.addListener({
       onMembersChanged: members => this.#membersChanged(members),
       onKnownNodesChanged: () => {
-        if (this.#phase !== 'stopping') this.offlineNodes.update()
+        if (this.#phase !== 'stopping') this.parts.offlineNodes.update()
       },
       onUnseenChanged: () => this.interest.setUnseen(this.coordinator.unseen.list.length),
       onLeaderChanged: leader => {
         const detail =
           leader === undefined ? 'the leader is down; an election is in progress' : 'elected leader'
-        this.#events.add('leader-changed', leader ?? 'none', detail)
+        this.parts.eventLog.add('leader-changed', leader ?? 'none', detail)
       },
       onSuspended: detail => {
-        this.#events.add('suspended', nodeId, detail)
+        this.parts.eventLog.add('suspended', nodeId, detail)
         this.mqtt.sessions.setSuspended(true)
       },
       onResumed: (lost, hasReregistered) => {
         if (hasReregistered) this.#routeRecovery.begin()
-        this.#events.add(
+        this.parts.eventLog.add(
           'resumed',
           nodeId,
           `${counted(lost.length, 'session was', 'sessions were')} taken over during the suspension`,
         )
         this.mqtt.sessions.setSuspended(false)
-        this.#nodeEvents.resumed(hasReregistered)
+        this.parts.nodeEvents.resumed(hasReregistered)
         this.#serveWhenSynchronized()
       },
       onFailed: error => this.#fail(error),
@@ -398,12 +349,12 @@ export class BrokerNode implements NodeStatusSource {
     this.retainedReplication.onSynchronizedChanged(() => this.#serveWhenSynchronized())
     transport.addPeerListener({
       onPeerUp: peer => {
-        this.#events.add('link-up', peer.nodeId, `incarnation ${peer.incarnation}`)
+        this.parts.eventLog.add('link-up', peer.nodeId, `incarnation ${peer.incarnation}`)
         this.#serveWhenSynchronized()
       },
       onPeerDown: peer => {
         if (this.#phase !== 'stopping')
-          this.#events.add('link-down', peer.nodeId, `incarnation ${peer.incarnation}`)
+          this.parts.eventLog.add('link-down', peer.nodeId, `incarnation ${peer.incarnation}`)
       },
     })
     store.onFailed(error => {
@@ -423,18 +374,18 @@ export class BrokerNode implements NodeStatusSource {
 
   #membersChanged(members: readonly Member[]): void {
     if (this.#phase === 'stopping') return
-    this.#events.membersChanged([...members, ...this.coordinator.pendingMembers])
-    this.#nodeEvents.membersChanged(members)
+    this.parts.eventLog.membersChanged([...members, ...this.coordinator.pendingMembers])
+    this.parts.nodeEvents.membersChanged(members)
     const peers = this.#peers()
     // The transport is told last: routing must know a new peer, and treat its interest as unknown, before a link to that peer comes up.
     this.forwarder.setMembers(peers)
     const incarnations = members.map(({ incarnation }) => incarnation)
-    this.localRouter.seen.release(incarnations)
+    this.parts.localRouter.seen.release(incarnations)
     this.mqtt.sessions.tails.setMembers(peers, incarnations)
     this.#propertySharing.setMembers([...this.coordinator.members, ...this.coordinator.pendingMembers])
     this.#replicaManager?.setMembers(this.coordinator.members)
     this.retainedReplication.setMembers(this.coordinator.members)
-    this.offlineNodes.update()
+    this.parts.offlineNodes.update()
     this.interest.setMembers(peers, this.coordinator.mayAcknowledge())
     this.#meshPeers.update()
     this.#serveWhenSynchronized()
@@ -443,7 +394,11 @@ export class BrokerNode implements NodeStatusSource {
   #reportLoad(): void {
     const { connectionCount: connections, held } = this.mqtt.sessions
     const sessions = held.clientCount
-    this.coordinator.setLoad({ connections, sessions, subscriptions: this.localIndex.subscriptionCount })
+    this.coordinator.setLoad({
+      connections,
+      sessions,
+      subscriptions: this.parts.localIndex.subscriptionCount,
+    })
     this.coordinator.setHealth(this.#ports.room.shortage, this.diskWatchdog.stall)
     if (this.#options.standIn === undefined) this.coordinator.setDamage(this.#ports.integrity.report.summary)
     this.coordinator.setProgress(this.#phase === 'joining' ? this.retainedReplication.progress : undefined)
@@ -475,13 +430,13 @@ export class BrokerNode implements NodeStatusSource {
     if (this.#options.standIn === undefined) this.control.handover.start(() => this.#reportLoad())
     if (this.#options.standIn === undefined) this.coordinator.presence.describe({ state: 'ready' })
     // A promoted replica must not change the subscriptions that the failed node reported to linked clusters.
-    if (this.#options.standIn === undefined) this.#links.start(this.mqtt)
+    if (this.#options.standIn === undefined) this.parts.links.start(this.mqtt)
     this.forwarder.peers.startRouting()
     this.coordinator.serveWills(willPublisherOf(this, this.#options))
     this.mqtt.serve(this.#options.version)
     for (const feature of this.#lifecycles) feature.serve?.()
-    this.#eviction?.serve()
-    this.#nodeEvents.joined()
+    this.parts.eviction?.serve()
+    this.parts.nodeEvents.joined()
     for (const listener of this.#onServing.splice(0)) listener()
   }
 }

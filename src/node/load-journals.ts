@@ -1,36 +1,21 @@
 import { GrapevineError } from '../../core/errors.ts'
 import type { RecordsInMemory } from '../../core/ports/storage/store-integrity.ts'
-import type { Coordinator } from '../../coordination/coordinator.ts'
-import type { InterestExchange } from '../../gossip/interest-exchange.ts'
-import type { PeerForwarder } from '../../routing/forward/peer-forwarder.ts'
-import type { LocalRouter } from '../../routing/local-router.ts'
-import type { Timeline } from '../../core/timeline.ts'
 import type { MqttBroker } from '../mqtt/mqtt-broker.ts'
 import type { BrokerOptions, BrokerPorts } from './broker-ports.ts'
 import type { Features } from './assembly/features.ts'
-
-interface Cores {
-  readonly coordinator: Coordinator
-  readonly interest: InterestExchange
-  readonly localRouter: LocalRouter
-  readonly forwarder: PeerForwarder
-  readonly mqtt: MqttBroker
-  readonly features: Features
-}
+import type { CoreParts } from './assembly/mqtt-parts.ts'
 
 /**
  * Loads a starting broker's state from its local store, and starts the store's verification. The interest continues to load while the node
  * joins. For `whenPromoted`, see `MqttBroker.restore`.
  */
 export async function loadJournals(
-  { coordinator, interest, localRouter, forwarder, mqtt, features }: Cores,
-  timeline: Timeline,
+  { coordinator, interest, localRouter, forwarder, mqtt, timeline, directory }: CoreParts & Features,
   ports: BrokerPorts,
   { nodeId, standIn }: BrokerOptions,
   whenPromoted: (() => Promise<void>) | undefined,
 ): Promise<{ readonly interestLoaded: Promise<void> }> {
   const { integrity } = ports
-  const { directory } = features
   /** Discards local data that a failover has made obsolete. A promoted replica throws REPLICA_SUPERSEDED instead. */
   const discardStaleData = async (): Promise<void> => {
     if (!(await coordinator.replication.isDiskStale())) return

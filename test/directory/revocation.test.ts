@@ -253,7 +253,7 @@ describe('revocation', function () {
     const { world } = scene
     const client = await world.subscribe('c', 'node-0', 't/#', { username: 'ann' })
     client.disconnect()
-    const { localIndex, mqtt } = world.node('node-0').broker!
+    const { localIndex, mqtt } = world.node('node-0').broker!.parts
     await world.connect('later', 'node-0', { username: 'ann' })
     for (let i = 0; i < 3; i++) assert.equal(localIndex.match('t/0').length, 1)
     // The scan may yield to publishers before any session.

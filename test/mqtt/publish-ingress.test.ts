@@ -73,8 +73,8 @@ describe('PublishIngress', function () {
     const { limits } = broker.mqtt.retained
     limits.hasRoomFor = topic => !/^(limited|short)/.test(topic)
     limits.exceedsCapacity = topic => topic === 'short'
-    const publish = broker.router.publish.bind(broker.router)
-    broker.router.publish = (publication, acceptance) => {
+    const publish = broker.parts.router.publish.bind(broker.parts.router)
+    broker.parts.router.publish = (publication, acceptance) => {
       routed.push(publication.topic)
       publish(publication, acceptance)
     }

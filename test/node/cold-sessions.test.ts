@@ -64,7 +64,10 @@ describe('A node that serves while stored sessions are still cold', function () 
     it('counts and lists them, and loads them in the background', async () => {
       await start()
       const total = LOADED_AT_START + DEVICES.length
-      assert.deepEqual([held().clientCount, home.broker?.localIndex.subscriptionCount], [total, 2 * total])
+      assert.deepEqual(
+        [held().clientCount, home.broker?.parts.localIndex.subscriptionCount],
+        [total, 2 * total],
+      )
       await world.clock.advance(1000)
       const states = DEVICES.map(clientId => held().loaded.get(clientId)?.mayBeStale)
       assert.deepEqual([held().cold.size, states], [0, [false, false, false]])

@@ -7,7 +7,7 @@ import { ClusterWorld } from './support/cluster-world.ts'
 const CLEAN = { cleanStart: true, expirySeconds: 0 }
 
 const routesOf = (world: ClusterWorld, topic: string): readonly string[] =>
-  brokerOf(world.node('node-0')).remoteIndex.match(topic)
+  brokerOf(world.node('node-0')).parts.remoteIndex.match(topic)
 
 describe('the filters of an ended session', function () {
   this.timeout(120_000)
@@ -34,7 +34,7 @@ describe('the filters of an ended session', function () {
       assert.deepEqual(await visit(), ['stored old', 'stored new'])
       assert.equal(stage.broker(2).interest.sequence, sequence)
       await stage.pass(limits.filterLingerMs + 1500)
-      assert.deepEqual(stage.broker(0).remoteIndex.match('device/7'), [])
+      assert.deepEqual(stage.broker(0).parts.remoteIndex.match('device/7'), [])
     })
 
   it('need no announcement when Clean Start replaces a persistent session on its node', async () => {
@@ -59,7 +59,7 @@ describe('the filters of an ended session', function () {
     const member = await world.subscribe('member', 'node-1', '$share/group/jobs', CLEAN)
     member.dropConnection(false)
     await world.clock.advance(500)
-    assert.deepEqual(brokerOf(world.node('node-0')).remoteIndex.matchShared('jobs'), [])
+    assert.deepEqual(brokerOf(world.node('node-0')).parts.remoteIndex.matchShared('jobs'), [])
   })
 
   it('are withdrawn by a drain, and linger again once it is cancelled', async () => {

@@ -123,7 +123,7 @@ describe('The subscription interest of an offline node, as other nodes remember 
     await world.clock.advance(1000)
     for (const node of [a, b, c]) await restart(node)
     for (const node of [a, b, c]) {
-      assert.deepEqual(at(node).offlineNodes.unknown, [], `${node.nodeId} knows it from its disk`)
+      assert.deepEqual(at(node).parts.offlineNodes.unknown, [], `${node.nodeId} knows it from its disk`)
       await publish(node, 'wanted/exact', 'else/1', 'wanted/1/wild', 'wanted/1/other', 'else/2')
       assert.equal(outboxOf(node), 2)
     }
@@ -145,7 +145,7 @@ describe('The subscription interest of an offline node, as other nodes remember 
     kill(dead)
     await world.clock.advance(DEATH_MS)
     await restart(c)
-    assert.deepEqual(at(c).offlineNodes.unknown, [])
+    assert.deepEqual(at(c).parts.offlineNodes.unknown, [])
     assert.equal(at(c).interest.gone.stats.taken, 1)
     assert.equal(at(a).interest.gone.stats.given + at(b).interest.gone.stats.given, 1)
     await publish(c, 'wanted/exact', 'else/1', 'wanted/1/wild', 'wanted/late', 'wanted/1/other')
@@ -174,12 +174,12 @@ describe('The subscription interest of an offline node, as other nodes remember 
     kill(c)
     await world.clock.advance(DEATH_MS)
     await restart(a)
-    assert.ok(at(a).offlineNodes.unknown.includes(dead.nodeId))
+    assert.ok(at(a).parts.offlineNodes.unknown.includes(dead.nodeId))
     const publisher = await publish(a, 'late', 'else')
     const everything = outboxOf(a)
     assert.ok(everything >= 2)
     await restart(b)
-    assert.ok(!at(a).offlineNodes.unknown.includes(dead.nodeId))
+    assert.ok(!at(a).parts.offlineNodes.unknown.includes(dead.nodeId))
     for (const topic of ['late', 'else', 'early', 'else/too']) publisher.publish(topic, 1)
     await world.clock.advance(500)
     assert.equal(outboxOf(a) - everything, 2, 'one for each of its filters')
@@ -195,7 +195,7 @@ describe('The subscription interest of an offline node, as other nodes remember 
     await world.clock.advance(DEATH_MS)
     a.continue(false)
     await world.clock.advance(5000)
-    assert.ok(at(a).offlineNodes.unknown.includes(dead.nodeId))
+    assert.ok(at(a).parts.offlineNodes.unknown.includes(dead.nodeId))
     await publish(a, 'late')
     await restart(dead)
     await world.clock.advance(5000)
@@ -220,18 +220,18 @@ describe('The subscription interest of an offline node, as other nodes remember 
     await until(isMember)
     assert.notEqual(at(peer).coordinator.knownNodes.incarnationOf(dead.nodeId), incarnation)
     const topics = ['wanted/exact', 'else/1', 'wanted/1/wild', 'wanted/1/other']
-    const routed = topics.filter(topic => at(peer).remoteIndex.match(topic).includes(dead.nodeId))
+    const routed = topics.filter(topic => at(peer).parts.remoteIndex.match(topic).includes(dead.nodeId))
     assert.deepEqual(routed, ['wanted/exact', 'wanted/1/wild'])
     world.conditions.unblock(hostId, peer.nodeId)
     await until(() => at(peer).coordinator.knownNodes.retired.has(dead.nodeId))
-    await until(() => !at(peer).remoteIndex.nodes.has(dead.nodeId))
+    await until(() => !at(peer).parts.remoteIndex.nodes.has(dead.nodeId))
   })
 
   it('is reused when the node returns, so that only the Bloom filter segments that differ are fetched', async () => {
     const [home, peer] = nodes
     const device = await subscriber(home, 'wanted/exact', 'wanted/+/wild')
     const topics = ['wanted/exact', 'wanted/1/wild', 'clean', 'else']
-    const routed = (): string[] => topics.filter(topic => at(peer).remoteIndex.match(topic).length > 0)
+    const routed = (): string[] => topics.filter(topic => at(peer).parts.remoteIndex.match(topic).length > 0)
     const segmentsFetchedByRestart = async (): Promise<number> => {
       const before = at(peer).interest.stats.segmentsReceived
       kill(home)
@@ -265,7 +265,7 @@ describe('The subscription interest of an offline node, as other nodes remember 
     a.continue(false)
     a.setWatching(true)
     await world.clock.advance(5000)
-    assert.ok(at(a).offlineNodes.unknown.includes(dead.nodeId))
+    assert.ok(at(a).parts.offlineNodes.unknown.includes(dead.nodeId))
     await publish(a, 'late')
     await restart(dead)
     await until(() => arrived(dead).length > 0)
@@ -297,7 +297,7 @@ describe('The subscription interest of an offline node, as other nodes remember 
     kill(a)
     for (const key of keysOn(a).slice(1, 2)) a.disk.entries.get(key)?.fill(0xff, 12, 40)
     await restart(a)
-    assert.deepEqual(at(a).offlineNodes.unknown, [])
+    assert.deepEqual(at(a).parts.offlineNodes.unknown, [])
     assert.deepEqual(at(a).interest.gone.stats, { restored: 0, taken: 1, given: 0, corrupt: 1 })
     assert.ok(b.broker !== undefined)
   })

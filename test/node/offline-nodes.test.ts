@@ -120,10 +120,10 @@ describe('An offline node', function () {
     simulate(async () => {
       const [a, b] = nodes
       await subscriber(a)
-      b.broker?.remoteIndex.node(a.nodeId).setKnown(false) // as if b were still fetching subscription changes that it missed
+      b.broker?.parts.remoteIndex.node(a.nodeId).setKnown(false) // as if b were still fetching subscription changes that it missed
       kill(a)
       await world.clock.advance(DEATH_MS)
-      assert.deepEqual(b.broker?.offlineNodes.unknown, [a.nodeId])
+      assert.deepEqual(b.broker?.parts.offlineNodes.unknown, [a.nodeId])
       const publisher = client('pub', [b.nodeId])
       publisher.connect()
       await world.clock.advance(500)

@@ -64,7 +64,7 @@ describe('The backlog of a shared subscription', function () {
 
   const countOf = (clientId: string): number => world.receivedBy(clientId).length
   const redispatched = (): number =>
-    world.nodes.reduce((sum, { broker }) => sum + broker!.sharedGroups.stats.redispatched, 0)
+    world.nodes.reduce((sum, { broker }) => sum + broker!.parts.sharedGroups.stats.redispatched, 0)
 
   function assertDeliveredOnce(count: number): void {
     const payloads = world.history.deliveries.filter(each => !each.isRetransmission).map(each => each.payload)

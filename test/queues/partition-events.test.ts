@@ -12,6 +12,6 @@ describe('a deleted queue', () => {
     await stage.delete(name)
     await stage.pass(3)
     assert.equal(stage.statusOf(name), undefined)
-    assert.deepEqual(broker.history.historyOf(queueClientId(name)), [])
+    assert.deepEqual(broker.parts.history.historyOf(queueClientId(name)), [])
   })
 })

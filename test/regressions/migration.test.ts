@@ -45,7 +45,7 @@ describe('A migrating session', () => {
     device.subscribe({ filter: 'commands', qos: 1, barrier: 'local' })
     await world.clock.advance(50)
     world.gossip.faultRates = faultRates
-    assert.deepEqual(brokerOf(world.node('node-1')).remoteIndex.match('commands'), [])
+    assert.deepEqual(brokerOf(world.node('node-1')).parts.remoteIndex.match('commands'), [])
 
     // The tail stays open until node-2 has flushed. Meanwhile a digest repairs the routes, and node-1 begins to feed the tail.
     world.conditions.block('node-2', 'node-0')

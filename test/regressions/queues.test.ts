@@ -56,7 +56,7 @@ describe('A durable queue', () => {
 
     // Each node creates one new partition. That of node-1 takes the node's watermarks to node-2.
     await resultOf(world, queues.resize('jobs', 3))
-    await advanceUntil(world, () => brokerOf(ingress).router.resizeNumber > 0)
+    await advanceUntil(world, () => brokerOf(ingress).parts.router.resizeNumber > 0)
     await migratePartitions(world, 'node-2')
     await world.subscribe('consumer', 'node-2', '$queue/jobs')
     assert.deepEqual(world.receivedBy('consumer'), [])

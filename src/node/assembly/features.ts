@@ -8,9 +8,7 @@ import { ConfiguredQueues } from '../../queues/configured-queues.ts'
 import { RouteConfirmation } from '../../queues/route-confirmation.ts'
 import { BrokerRules } from '../../rules/broker-rules.ts'
 import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
-import type { ClusterParts } from './cluster-parts.ts'
-import type { MqttParts } from './mqtt-parts.ts'
-import type { RoutingParts } from './routing-parts.ts'
+import type { CoreParts } from './mqtt-parts.ts'
 
 export type Features = Readonly<ReturnType<typeof assembleFeatures>>
 
@@ -18,11 +16,7 @@ export type Features = Readonly<ReturnType<typeof assembleFeatures>>
  * Returns the list of features. Each lifecycle step runs in this order, except `stop`, which runs in reverse, so a feature belongs after
  * those that it uses. The admin API's handlers receive the features under the same keys.
  */
-export function assembleFeatures(
-  ports: BrokerPorts,
-  options: BrokerOptions,
-  parts: ClusterParts & RoutingParts & MqttParts,
-) {
+export function assembleFeatures(ports: BrokerPorts, options: BrokerOptions, parts: CoreParts) {
   const { clock, random, logger, compileRules, users } = ports
   const { nodeId, cluster } = options
   const { context, coordinator, timeline, forwarder, mqtt, links, bans, queues } = parts
@@ -69,7 +63,7 @@ export function assembleFeatures(
   } satisfies Record<string, Feature | undefined>
 }
 
-function delayPorts({ context, coordinator, clockSync, mqtt, bans }: ClusterParts & MqttParts): DelayPorts {
+function delayPorts({ context, coordinator, clockSync, mqtt, bans }: CoreParts): DelayPorts {
   const { nodeId, clock, logger } = context
   return {
     ...{ nodeId, clock, logger },

@@ -1,6 +1,7 @@
 /** Third phase of a broker's assembly: the MQTT core, with its retained messages and the two features that it calls: bans and queues. */
 import { Bans } from '../../bans/bans.ts'
 import { TopicTreeRetainedIndex } from '../../../routing/retained/retained-index.ts'
+import { RetainedPlacement } from '../../../routing/retained/retained-placement.ts'
 import { InboundLinks } from '../../mqtt/bridges/inbound-links.ts'
 import { MqttBroker } from '../../mqtt/mqtt-broker.ts'
 import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
@@ -8,11 +9,14 @@ import { ClientEventRelay } from '../events/client-event-relay.ts'
 import { ClientHistory } from '../operator/client-history.ts'
 import { BrokerQueues } from '../../queues/broker-queues.ts'
 import type { ClusterParts } from './cluster-parts.ts'
-import { assemblePlacement, assembleRetained } from './retained-parts.ts'
+import { assembleRetained } from './retained-parts.ts'
 import type { RoutingParts } from './routing-parts.ts'
 import { willStorageOf } from './will-parts.ts'
 
 export type MqttParts = Readonly<ReturnType<typeof assembleMqtt>>
+
+/** The parts of the first three phases. */
+export type CoreParts = ClusterParts & RoutingParts & MqttParts
 
 export function assembleMqtt(
   ports: BrokerPorts,
@@ -24,7 +28,8 @@ export function assembleMqtt(
   const { secret, localIndex, remoteIndex, interest, forwarder, router } = routing
   const { clock, random, logger, room, journal, transport } = ports
   const { nodeId, cluster } = options
-  const placement = assemblePlacement(ports, options)
+  const { inlineBytesMax, digestIntervalMs: intervalMs } = options.retained
+  const placement = new RetainedPlacement(ports, { nodeId, cluster, inlineBytesMax, intervalMs })
   const bans = new Bans({ ...context, disconnect: matches => mqtt.sessions.disconnectMatching(matches) })
   const offlineIncarnations = (): readonly number[] =>
     forwarder.peers.offlineNodes.map(offline => coordinator.knownNodes.incarnationOf(offline) ?? 0)

@@ -8,20 +8,18 @@ import { OperatorMessages } from '../operator/operator-messages.ts'
 import { RoutingInspector } from '../operator/routing-inspector.ts'
 import { TopicSampler } from '../operator/topic-sampler.ts'
 import { SessionEviction } from '../rebalance/session-eviction.ts'
-import type { ClusterParts } from './cluster-parts.ts'
 import type { Features } from './features.ts'
-import type { MqttParts } from './mqtt-parts.ts'
-import type { RoutingParts } from './routing-parts.ts'
+import type { CoreParts } from './mqtt-parts.ts'
 
 export function assembleOperator(
   ports: BrokerPorts,
   options: BrokerOptions,
-  parts: ClusterParts & RoutingParts & MqttParts & Features,
+  parts: CoreParts & Features,
   isServing: () => boolean,
 ) {
   const { clock, random, transport } = ports
   const { nodeId, cluster, workers = [] } = options
-  const { coordinator, timeline, forwarder, interest, localIndex, remoteIndex, sharedGroups } = parts
+  const { coordinator, timeline, forwarder, interest } = parts
   const { sessions, retained, publications } = parts.mqtt
   const clients = new ClientDirectory(sessions, timeline, options.mqtt)
   const { ownership } = coordinator
@@ -51,13 +49,9 @@ export function assembleOperator(
       new OperatorClients({ ...ports, nodeId, cluster, sessions, events: parts.clientEvents }),
     ),
     inspector: new RoutingInspector({
+      ...parts,
       nodeId,
-      localIndex,
-      remoteIndex,
-      sharedGroups,
-      interest,
       retained,
-      timeline,
       transport,
       topicLevelsMax: options.mqtt.topicLevelsMax,
       acceptTimeoutMs: options.forwarding.acceptTimeoutMs,

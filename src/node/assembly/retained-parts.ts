@@ -2,7 +2,7 @@
 import type { Coordinator } from '../../../coordination/coordinator.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import { onOtherMachines } from '../../../core/ports/membership.ts'
-import { RetainedPlacement } from '../../../routing/retained/retained-placement.ts'
+import type { RetainedPlacement } from '../../../routing/retained/retained-placement.ts'
 import { RetainedReplication } from '../../../routing/retained/retained-replication.ts'
 import type { MqttBroker } from '../../mqtt/mqtt-broker.ts'
 import { deliverLate } from '../../mqtt/retained/late-delivery.ts'
@@ -13,14 +13,6 @@ import type { RoutingParts } from './routing-parts.ts'
 interface Parts extends ClusterParts, RoutingParts {
   readonly mqtt: MqttBroker
   readonly placement: RetainedPlacement
-}
-
-export function assemblePlacement(
-  ports: BrokerPorts,
-  { nodeId, cluster, retained }: BrokerOptions,
-): RetainedPlacement {
-  const { inlineBytesMax, digestIntervalMs: intervalMs } = retained
-  return new RetainedPlacement(ports, { nodeId, cluster, inlineBytesMax, intervalMs })
 }
 
 export function assembleRetained(

@@ -30,10 +30,7 @@ export function willStorageOf(
 
 /** A failed node was last known to be alive at its last digest. Without one, this node assumes the earliest time that the lease allows. */
 export function willPublisherOf(
-  {
-    mqtt,
-    retainedReplication,
-  }: { readonly mqtt: MqttBroker; readonly retainedReplication: RetainedReplication },
+  { mqtt, retainedReplication }: { mqtt: MqttBroker; retainedReplication: RetainedReplication },
   { coordination }: BrokerOptions,
 ): PublishWill {
   return (will, { claimedAtMs, deadAtMs }) => {

@@ -3,9 +3,7 @@ import { PROPAGATION_BOUNDS } from '../../../gossip/interest-stats.ts'
 import { endCauses } from '../../../core/logging/connection-end-log.ts'
 import { limits } from '../../../core/limits.ts'
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
-import type { ClusterParts } from '../assembly/cluster-parts.ts'
-import type { MqttParts } from '../assembly/mqtt-parts.ts'
-import type { RoutingParts } from '../assembly/routing-parts.ts'
+import type { CoreParts } from '../assembly/mqtt-parts.ts'
 import { claimMetrics } from './claim-metrics.ts'
 import { forwardQueueMetrics } from './forward-queue-metrics.ts'
 import { counter, counters, gauge } from '../../../core/metric-builders.ts'
@@ -15,10 +13,7 @@ import { retainedMetrics } from './retained-metrics.ts'
 import { routingMetrics } from './routing-metrics.ts'
 
 /** Returns the MQTT, routing and coordination metrics. Adapters add theirs through `BrokerPorts.portMetrics`. */
-export function nodeMetrics(
-  broker: ClusterParts & RoutingParts & MqttParts,
-  unlinkedCount: () => number,
-): Metric[] {
+export function nodeMetrics(broker: CoreParts, unlinkedCount: () => number): Metric[] {
   const { mqtt, localIndex, remoteIndex, coordinator, interest, forwarder, localRouter } = broker
   const { stats, sessions, ended } = mqtt
   return [

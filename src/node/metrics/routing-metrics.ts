@@ -1,10 +1,9 @@
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
-import type { MqttParts } from '../assembly/mqtt-parts.ts'
-import type { RoutingParts } from '../assembly/routing-parts.ts'
+import type { CoreParts } from '../assembly/mqtt-parts.ts'
 import { counter } from '../../../core/metric-builders.ts'
 
 /** Metrics of routing destinations, unnecessary forwards, interest digests, offline nodes' interest and dropped messages. */
-export function routingMetrics(broker: RoutingParts & MqttParts): Metric[] {
+export function routingMetrics(broker: CoreParts): Metric[] {
   const { router, interest, forwarder } = broker
   const receiverStats = forwarder.receiver.stats
   const routed = (to: keyof typeof router.stats): Metric =>
@@ -68,12 +67,7 @@ export function routingMetrics(broker: RoutingParts & MqttParts): Metric[] {
  * Counters of dropped messages, labelled by cause. `session_full` and `expired` include durable queues and connectors, but `expired`
  * omits the messages that a `QueueDispatcher` had already taken, such as those awaiting a retry.
  */
-function dropMetrics({
-  mqtt,
-  forwarder,
-  sharedGroups,
-  retainedReplication,
-}: RoutingParts & MqttParts): Metric[] {
+function dropMetrics({ mqtt, forwarder, sharedGroups, retainedReplication }: CoreParts): Metric[] {
   const { stats } = mqtt
   const dropped = (cause: string, read: () => number): Metric =>
     counter(

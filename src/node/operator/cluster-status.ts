@@ -7,11 +7,8 @@ import type {
   ReplicaStatus,
 } from '../../schemas/admin/node-status.ts'
 import type { PeerTransport } from '../../../core/ports/peer-transport.ts'
-import type { ClusterParts } from '../assembly/cluster-parts.ts'
-import type { MqttParts } from '../assembly/mqtt-parts.ts'
-import type { RoutingParts } from '../assembly/routing-parts.ts'
+import type { CoreParts } from '../assembly/mqtt-parts.ts'
 import type { BrokerOptions } from '../broker-ports.ts'
-import type { ClusterEventLog } from '../events/cluster-event-log.ts'
 import { adminUrlsOf } from './member-addresses.ts'
 import {
   failedOverNodes,
@@ -21,17 +18,12 @@ import {
 } from './offline-node-status.ts'
 import { settingDifferences } from './setting-differences.ts'
 
-interface ClusterView {
-  readonly broker: Pick<
-    ClusterParts & RoutingParts & MqttParts,
-    'coordinator' | 'interest' | 'localIndex' | 'mqtt' | 'forwarder'
-  > & { readonly copy: MemberReplica | undefined }
-  readonly transport: Pick<PeerTransport, 'isUp'>
-  readonly events: Pick<ClusterEventLog, 'events'>
-  readonly options: Pick<BrokerOptions, 'cluster' | 'nodeId' | 'configuredId' | 'coordination'>
-}
-
-export function describeCluster({ broker, transport, events, options }: ClusterView): ClusterStatus {
+export function describeCluster(
+  broker: CoreParts,
+  ownReplica: MemberReplica | undefined,
+  transport: Pick<PeerTransport, 'isUp'>,
+  options: Pick<BrokerOptions, 'cluster' | 'nodeId' | 'configuredId' | 'coordination'>,
+): ClusterStatus {
   const { coordinator, interest, localIndex, mqtt, forwarder } = broker
   const { connectionCount: connections, held } = mqtt.sessions
   const sessions = held.clientCount
@@ -48,7 +40,7 @@ export function describeCluster({ broker, transport, events, options }: ClusterV
   const describeMember = (member: Member): MemberStatus => {
     const self = member.nodeId === options.nodeId
     const known = interests.get(member.nodeId)
-    const copy = self ? broker.copy : member.copy
+    const copy = self ? ownReplica : member.copy
     return {
       nodeId: member.standIn === undefined ? member.nodeId : withoutFailoverSuffix(member.nodeId, broker),
       incarnation: member.incarnation,
@@ -98,7 +90,7 @@ export function describeCluster({ broker, transport, events, options }: ClusterV
       subscriptions: localIndex.subscriptionCount,
       filters: localIndex.filterCount,
     },
-    events: events.events,
+    events: broker.eventLog.events,
   }
 }
 

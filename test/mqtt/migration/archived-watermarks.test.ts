@@ -15,7 +15,7 @@ const FIRST = 10_000_000
 /** Hands a node a QoS 2 message from a member outside the simulation. */
 function forward(world: ClusterWorld, nodeId: string, topic: string, id: MessageId): void {
   const message = { topic, payload: Buffer.from('x'), retain: false, publisher: '', id }
-  brokerOf(world.node(nodeId)).localRouter.deliverOnce(
+  brokerOf(world.node(nodeId)).parts.localRouter.deliverOnce(
     { ...message, qos: 2, properties: undefined, expiresAtMs: undefined },
     id,
     { nodeId: 'origin', incarnation: id.incarnation },

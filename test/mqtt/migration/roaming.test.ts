@@ -101,7 +101,7 @@ describe('A session that roams', () => {
     for (const [index, node] of world.nodes.entries()) {
       const id = { incarnation, number: 10 * (index + 1) }
       const publication = { ...message, id, qos: 2 as const, properties: undefined, expiresAtMs: undefined }
-      brokerOf(node).localRouter.deliverOnce(publication, id, { nodeId: 'origin', incarnation })
+      brokerOf(node).parts.localRouter.deliverOnce(publication, id, { nodeId: 'origin', incarnation })
     }
     await visit('node-1')
     assert.deepEqual(await visit('node-2'), [{ from: 'node-0', incarnation, above: 10, upTo: 30 }])

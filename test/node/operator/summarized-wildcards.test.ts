@@ -9,9 +9,9 @@ describe('Explaining a topic whose per-device wildcard is summarized in a Bloom 
     const world = await ClusterWorld.start(1)
     for (const id of [1, 2]) await world.subscribe(`device-${id}`, 'node-1', `devices/${id}/#`)
     for (const id of [3, 4]) await world.subscribe(`device-${id}`, 'node-2', `devices/${id}/#`)
-    const { routing } = world.node('node-0').broker ?? assert.fail('node-0 is down')
+    const { inspector } = world.node('node-0').broker?.parts ?? assert.fail('node-0 is down')
     const recipients = (topic: string): string[] =>
-      routing
+      inspector
         .explain({ topic, qos: 1, publisher: '' })
         .nodes.list.map(({ nodeId, reasons }) => `${nodeId}: ${reasons.map(({ kind }) => kind).join()}`)
 

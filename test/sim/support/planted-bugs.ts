@@ -50,7 +50,7 @@ function skipDiskCheck({ nodes }: World): void {
 
 /** Routing takes an unchanged `appended` to mean that a message needs no commit. */
 function ignoreDiscardedWrites(broker: BrokerNode): void {
-  const { journal } = broker.localRouter
+  const { journal } = broker.parts.localRouter
   broker.onFailed(() => Object.defineProperty(journal, 'appended', { value: journal.appended }))
 }
 
@@ -62,7 +62,7 @@ function forwardNotAll({ forwarder }: BrokerNode): void {
   }
 }
 
-function fabricateMessages({ router }: BrokerNode): void {
+function fabricateMessages({ parts: { router } }: BrokerNode): void {
   let count = 0
   const publish = router.publish.bind(router)
   router.publish = (publication, acceptance) => {
@@ -73,7 +73,7 @@ function fabricateMessages({ router }: BrokerNode): void {
 
 /** Delivers every 50th message of the given QoS to local subscribers twice. */
 function deliverTwice(qos: 1 | 2): (broker: BrokerNode) => void {
-  return ({ localRouter }) => {
+  return ({ parts: { localRouter } }) => {
     let count = 0
     const deliver = localRouter.deliverOrdinary.bind(localRouter)
     localRouter.deliverOrdinary = (publication, sender) => {
@@ -83,7 +83,7 @@ function deliverTwice(qos: 1 | 2): (broker: BrokerNode) => void {
   }
 }
 
-function overtake({ localRouter }: BrokerNode): void {
+function overtake({ parts: { localRouter } }: BrokerNode): void {
   let count = 0
   let held: (() => void) | undefined
   const deliver = localRouter.deliverOrdinary.bind(localRouter)
@@ -139,12 +139,12 @@ function keepRetainedToItself({ mqtt }: BrokerNode): void {
   mqtt.retained.apply = () => true
 }
 
-function passGroupsBy({ localRouter }: BrokerNode): void {
+function passGroupsBy({ parts: { localRouter } }: BrokerNode): void {
   localRouter.deliverToMember = () => 0
 }
 
 /** Delivers every 20th shared-subscription message a second time, to the local member that the strategy selects next. */
-function serveTwoMembers({ localRouter }: BrokerNode): void {
+function serveTwoMembers({ parts: { localRouter } }: BrokerNode): void {
   let count = 0
   const deliver = localRouter.deliverToMember.bind(localRouter)
   localRouter.deliverToMember = (...args) => {
@@ -155,7 +155,7 @@ function serveTwoMembers({ localRouter }: BrokerNode): void {
 
 /** Announces offline group members as connected, and prevents nodes from refusing messages for them. */
 function treatOfflineAsConnected(broker: BrokerNode): void {
-  const { interest, sharedGroups } = broker
+  const { interest, sharedGroups } = broker.parts
   const tell = interest.groupChanged.bind(interest)
   interest.groupChanged = (group, filter, members) => tell(group, filter, members, members)
   sharedGroups.targetOf = (_group, target) => target
@@ -174,7 +174,7 @@ function ignoreReceiveMaximum(): void {
   }
 }
 
-function neverExpire({ router }: BrokerNode): void {
+function neverExpire({ parts: { router } }: BrokerNode): void {
   const publish = router.publish.bind(router)
   router.publish = (publication, acceptance) => {
     const isFading = publication.expiresAtMs !== undefined
@@ -270,7 +270,7 @@ function keepMigratedSessions({ mqtt }: BrokerNode): void {
 
 function throwOnce(world: World): void {
   let count = 0
-  world.onProcess = ({ router }) => {
+  world.onProcess = ({ parts: { router } }) => {
     const publish = router.publish.bind(router)
     router.publish = (...args) => {
       if (++count === 100) throw new Error('planted')
