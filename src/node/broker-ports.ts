@@ -1,5 +1,7 @@
 import type { StoreSizeReader } from '../../coordination/store/store-size.ts'
-import type { OwnerLostPolicy } from '../../coordination/claims/claim-policy.ts'
+import type { CoordinatorOptions } from '../../coordination/coordinator-options.ts'
+import type { NodeLeaseOptions } from '../../coordination/members/node-lease.ts'
+import type { InterestExchangeOptions } from '../../gossip/exchange-options.ts'
 import type { RestartNotice } from '../../coordination/replication/restart-notice.ts'
 import type { BasePorts } from '../../core/ports/base-ports.ts'
 import type { OutboxLimits } from '../../routing/forward/peer-queue.ts'
@@ -112,27 +114,14 @@ export interface BrokerOptions {
   readonly standIn?: NodeId
   /** With `standIn`: the host's `Member.machine`. */
   readonly standInMachine?: NodeId | undefined
-  readonly coordination: {
-    readonly store: 'embedded' | 'etcd'
-    readonly leaseTtlMs: number
-    readonly renewIntervalMs: number
-    readonly leaseMarginMs: number
-    readonly failoverAfterMs: number
-    readonly onOwnerLost: OwnerLostPolicy
-    readonly memberHorizonMs?: number | undefined
-    /** Limit on this node's wills in the coordination store. Default: 64 MiB. */
-    readonly storedWillBytesMax?: number
-  }
-  readonly routing: {
+  readonly coordination: NodeLeaseOptions &
+    Pick<CoordinatorOptions, 'failoverAfterMs' | 'onOwnerLost' | 'memberHorizonMs' | 'storedWillBytesMax'> & {
+      readonly store: 'embedded' | 'etcd'
+    }
+  readonly routing: Omit<InterestExchangeOptions, 'cluster'> & {
     /** Applies only if the cluster has no mode yet. Default: gossip. */
     readonly mode?: SubscriptionMode
-    readonly batchIntervalMs: number
-    readonly digestIntervalMs: number
     readonly sharedStrategy: SharedStrategy
-    /** Overrides `limits.verbatimWildcardsPerShapeMax`, for simulations. */
-    readonly verbatimWildcardsPerShapeMax?: number
-    /** Relays at any cluster size and load (PROTOCOL 8.8), for simulations. */
-    readonly alwaysRelays?: boolean
   }
   readonly forwarding: OutboxLimits
   /** The rules to store if the cluster has never had any. */

@@ -11,10 +11,9 @@ import type { KeptInterest } from '../../routing/index/kept-interest.ts'
 import type { ForwardPeers } from '../../routing/forward/forward-peers.ts'
 import type { HashedRemoteIndex } from '../../routing/index/remote-index.ts'
 import type { NodeId } from '../../core/ids.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
+import type { BrokerPorts } from './broker-ports.ts'
 
-interface OfflineNodesContext {
+interface OfflineNodesContext extends Pick<BrokerPorts, 'clock' | 'logger'> {
   readonly coordinator: Pick<Coordinator, 'absentNodes' | 'knownNodes'>
   readonly peers: Pick<
     ForwardPeers,
@@ -25,8 +24,6 @@ interface OfflineNodesContext {
   readonly remoteIndex: Pick<HashedRemoteIndex, 'nodes'>
   /** Called when a node has left permanently, so that other components can drop their state for it. */
   readonly onLeft: (nodeId: NodeId) => void
-  readonly clock: Clock
-  readonly logger: Logger
 }
 
 /** Longest delay before warning that an offline node's subscriptions are unknown; it may rejoin, or a peer may supply them. */

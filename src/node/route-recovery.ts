@@ -3,21 +3,19 @@
  *
  * Until then, every message would be spooled for every peer. In a large cluster, that work keeps the node from ever restoring its links.
  */
-import type { Clock, Timer } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
+import type { Timer } from '../../core/ports/clock.ts'
 import type { InterestExchange } from '../../gossip/interest-exchange.ts'
 import type { MqttBroker } from '../mqtt/mqtt-broker.ts'
+import type { BrokerPorts } from './broker-ports.ts'
 
 /** Spooling for this many peers is affordable, so publishers need not wait for the last ones. */
 const UNKNOWN_PEERS_MAX = 2
 /** The pause ends if no further peer becomes known for this long. */
 const PROGRESS_TIMEOUT_MS = 20_000
 
-interface RecoveryComponents {
+interface RecoveryComponents extends Pick<BrokerPorts, 'clock' | 'logger'> {
   readonly interest: Pick<InterestExchange, 'markStale' | 'missing' | 'onSynchronizedChanged'>
   readonly mqtt: Pick<MqttBroker, 'setPublishersPaused'>
-  readonly clock: Clock
-  readonly logger: Logger
 }
 
 export class RouteRecovery {

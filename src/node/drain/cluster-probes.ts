@@ -2,16 +2,13 @@
 import type { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { ownershipOf } from '../../../coordination/records/session-record.ts'
 import type { ClientId, NodeId } from '../../../core/ids.ts'
-import type { Clock } from '../../../core/ports/clock.ts'
-import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
 import type { Member } from '../../../core/ports/membership.ts'
 import { flushIntervalMs } from '../../../routing/forward/flush-rounds.ts'
+import type { BrokerPorts } from '../broker-ports.ts'
 
-interface ProbeContext {
+interface ProbeContext extends Pick<BrokerPorts, 'clock' | 'coordinationStore'> {
   readonly nodeId: NodeId
-  readonly clock: Clock
   readonly keys: CoordinationKeys
-  readonly coordinationStore: Pick<CoordinationStore, 'transact'>
   readonly coordinator: { readonly members: readonly Member[] }
   readonly forwarder: { whenFlushed(done: () => void): void }
 }

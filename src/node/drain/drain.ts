@@ -10,9 +10,7 @@
  * unless the drain is forced.
  */
 import type { ClientId, NodeId } from '../../../core/ids.ts'
-import type { Clock, Timer } from '../../../core/ports/clock.ts'
-import type { LoadShedding } from '../../../core/ports/load-shedding.ts'
-import type { Logger } from '../../../core/ports/logger.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
 import type { MemberState } from '../../../core/ports/membership.ts'
 import type { DrainAnswer, DrainOptions, DrainStatus } from '../../schemas/admin/node-control.ts'
 import { counted } from '../../../core/plural.ts'
@@ -20,6 +18,7 @@ import type { ClusterOwnership } from '../../../coordination/cluster-ownership.t
 import type { AwaitedData } from './awaited-data.ts'
 import { DrainPace } from './drain-pace.ts'
 import type { ReconnectTracker } from './reconnect-tracker.ts'
+import type { BrokerPorts } from '../broker-ports.ts'
 
 interface HeldSession {
   readonly clientId: ClientId
@@ -31,7 +30,7 @@ interface HeldSession {
 /** `request`: by an operator, a shutdown or a failover. `shortage`: by `ShortageHandover`; the process keeps running. */
 export type DrainCause = 'request' | 'shortage'
 
-export interface DrainableClients {
+interface DrainableClients {
   readonly connectionCount: number
   readonly sessionCount: number
   /** True if this node may still gain a session, because a claim is pending or an incoming session is stored but not yet active. */
@@ -47,7 +46,7 @@ export interface DrainableClients {
 }
 
 /** The cluster membership operations that a drain uses. */
-export interface DrainableMember {
+interface DrainableMember {
   /** True once the node serves clients, until it begins to stop. */
   isServing(): boolean
   /** Reachable members that accept sessions, except for this node's other workers. */
@@ -64,10 +63,7 @@ export interface DrainableMember {
 /** Counts of messages that current members have yet to accept, and of those stored for offline nodes. */
 export type ForwardBacklog = Pick<DrainStatus, 'messagesForMembers' | 'messagesForGone'>
 
-export interface DrainPorts {
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly shedding?: Pick<LoadShedding, 'noteUrgentWork'> | undefined
+export interface DrainPorts extends Pick<BrokerPorts, 'clock' | 'logger' | 'shedding'> {
   readonly clients: DrainableClients
   readonly reconnects: ReconnectTracker
   readonly member: DrainableMember

@@ -6,17 +6,13 @@
  */
 import type { NodeId } from '../../../core/ids.ts'
 import { gauge } from '../../../core/metric-builders.ts'
-import type { Capacity } from '../../../core/ports/capacity.ts'
-import type { Clock, Timer } from '../../../core/ports/clock.ts'
-import type { Logger } from '../../../core/ports/logger.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
 import { machineOf, type Member, type MemberDescription } from '../../../core/ports/membership.ts'
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import type { Drain } from './drain.ts'
+import type { BrokerPorts } from '../broker-ports.ts'
 
-interface HandoverPorts {
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly room: Capacity
+interface HandoverPorts extends Pick<BrokerPorts, 'clock' | 'logger' | 'room'> {
   readonly drain: Pick<Drain, 'start' | 'cancel' | 'status' | 'isHandover'>
   /** The members that can take this node's clients and sessions now. */
   readonly targets: () => readonly NodeId[]

@@ -7,13 +7,10 @@ import type { Coordinator } from '../../../coordination/coordinator.ts'
 import { etcdLoadOf } from '../../../coordination/mode/etcd-footprint.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { decodeOwnership } from '../../../coordination/records/session-record.ts'
-import type { StoreSizeReader } from '../../../coordination/store/store-size.ts'
 import type { InterestExchange } from '../../../gossip/interest-exchange.ts'
 import type { ForwardQueueStatus } from '../../../routing/forward/forwarder-stats.ts'
-import type { ForwardPeers } from '../../../routing/forward/forward-peers.ts'
+import type { PeerForwarder } from '../../../routing/forward/peer-forwarder.ts'
 import type { ClientId, NodeId } from '../../../core/ids.ts'
-import type { Capacity } from '../../../core/ports/capacity.ts'
-import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
 import {
   configuredIdOf,
   findConfigured,
@@ -37,10 +34,6 @@ import type {
 import type { SortedSessionsQuery } from '../../schemas/admin/sorted-sessions.ts'
 import type { ClientControl } from '../../../core/ports/operator/client-control.ts'
 import type { ReadinessCheck } from '../../../core/ports/operator/node-status.ts'
-import type { PeerTransport } from '../../../core/ports/peer-transport.ts'
-import type { Random } from '../../../core/ports/random.ts'
-import type { PromotedReplicas } from '../../../core/ports/replication/store-replication.ts'
-import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
 import type {
   EtcdLoad,
   ModeAnswer,
@@ -50,6 +43,7 @@ import type {
 } from '../../../core/ports/subscription-mode.ts'
 import { queueNameOf } from '../../../core/queues/queue-names.ts'
 import type { ClientDirectory } from '../../mqtt/connection/client-directory.ts'
+import type { BrokerPorts } from '../broker-ports.ts'
 import { Drain, type DrainCause, type DrainPorts, type ForwardBacklog } from '../drain/drain.ts'
 import { ClusterProbes } from '../drain/cluster-probes.ts'
 import { DrainDeadline } from '../drain/drain-deadline.ts'
@@ -73,28 +67,14 @@ import type { Page } from '../../../core/ports/operator/page.ts'
 /** Timeout for the other members to confirm that they no longer route to a drained node; the drain then retries. */
 const CONFIRM_TIMEOUT_MS = 5000
 
-export interface ControlContext extends Pick<
-  DrainPorts,
-  'clock' | 'logger' | 'shedding' | 'drainTarget' | 'data'
-> {
+interface ControlContext extends BrokerPorts, Pick<DrainPorts, 'drainTarget' | 'data'> {
   readonly nodeId: NodeId
   readonly cluster: string
   readonly workerCount: number
-  readonly random: Random
-  readonly room: Capacity
-  readonly storeSize: Pick<StoreSizeReader, 'status'>
-  readonly storeRefusal: { readonly reason: string | undefined }
-  readonly coordinationStore: CoordinationStore
-  readonly transport: Pick<PeerTransport, 'isUp'>
   readonly coordinator: Coordinator
-  readonly promotedReplicas?: Pick<PromotedReplicas, 'nodes'> | undefined
   readonly clients: ClientDirectory
-  readonly journal: Pick<SessionJournal, 'readQueue'>
-  readonly forwarder: {
-    readonly peers: Pick<ForwardPeers, 'offlineNodes' | 'queues'>
-    whenFlushed(done: () => void): void
-  }
-  readonly interest: Pick<InterestExchange, 'feedLoad' | 'recordedBytes' | 'setDraining' | 'whenApplied'>
+  readonly forwarder: PeerForwarder
+  readonly interest: InterestExchange
   /** True once the node serves clients, until it begins to stop. */
   isServing(): boolean
 }

@@ -2,7 +2,6 @@ import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { decodeOwnership } from '../../../coordination/records/session-record.ts'
 import type { ClientId, NodeId } from '../../../core/ids.ts'
 import { isInProcessId } from '../../../core/in-process.ts'
-import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
 import type {
   ClientControl,
   NewSubscription,
@@ -12,7 +11,6 @@ import type {
   TopicSubscriber,
 } from '../../../core/ports/operator/client-control.ts'
 import type { ClientEvent } from '../../../core/ports/operator/client-events.ts'
-import type { Random } from '../../../core/ports/random.ts'
 import { queueNameOf } from '../../../core/queues/queue-names.ts'
 import { levelsMatch } from '../../../core/topic.ts'
 import type { Session } from '../../mqtt/session/session.ts'
@@ -20,12 +18,11 @@ import type { SessionRegistry } from '../../mqtt/session/session-registry.ts'
 import { storedFilter } from '../../mqtt/subscribing/grant-subscription.ts'
 import { Listings } from './listings.ts'
 import type { Page } from '../../../core/ports/operator/page.ts'
+import type { BrokerPorts } from '../broker-ports.ts'
 
-interface OperatorClientsContext {
+interface OperatorClientsContext extends Pick<BrokerPorts, 'random' | 'coordinationStore'> {
   readonly nodeId: NodeId
   readonly cluster: string
-  readonly random: Random
-  readonly coordinationStore: CoordinationStore
   readonly sessions: SessionRegistry
   readonly events: { record(event: ClientEvent): void }
 }

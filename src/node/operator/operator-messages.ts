@@ -1,5 +1,4 @@
 import { wallMsOf } from '../../../core/hybrid-clock.ts'
-import type { Clock } from '../../../core/ports/clock.ts'
 import type {
   MessageControl,
   OperatorMessage,
@@ -8,7 +7,6 @@ import type {
   RetainedQuery,
   WholeRetained,
 } from '../../../core/ports/operator/message-control.ts'
-import type { Random } from '../../../core/ports/random.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import { within } from '../../../core/promises.ts'
 import type { Publication } from '../../../core/publication.ts'
@@ -24,13 +22,12 @@ import { isQueueFilter } from '../../../core/queues/queue-names.ts'
 import { refusals, type Refusal } from '../../mqtt/publish-refusals.ts'
 import { reason } from '../../mqtt/reason-codes.ts'
 import type { Page } from '../../../core/ports/operator/page.ts'
+import type { BrokerPorts } from '../broker-ports.ts'
 
 /** Time to wait for a published message to be accepted before reporting it as `under-way`. */
 const ACCEPTED_MS = 3000
 
-interface OperatorMessagesContext {
-  readonly clock: Clock
-  readonly random: Random
+interface OperatorMessagesContext extends Pick<BrokerPorts, 'clock' | 'random'> {
   readonly timeline: Pick<Timeline, 'wallAt'>
   readonly retained: RetainedMessages
   readonly publications: OwnPublications

@@ -6,24 +6,22 @@
  */
 import type { ClusterOwnership } from '../../../coordination/cluster-ownership.ts'
 import type { ClientId, NodeId } from '../../../core/ids.ts'
-import type { Clock, Timer } from '../../../core/ports/clock.ts'
-import type { Logger } from '../../../core/ports/logger.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
 import { findConfigured, type Member } from '../../../core/ports/membership.ts'
 import { preferredWorker } from '../../../core/preferred-worker.ts'
 import { forEachConcurrently } from '../../../core/promises.ts'
 import { queueNameOf } from '../../../core/queues/queue-names.ts'
 import type { ClientDirectory } from '../../mqtt/connection/client-directory.ts'
+import type { BrokerPorts } from '../broker-ports.ts'
 
 const PASS_INTERVAL_MS = 2000
 const CONCURRENT_OFFERS_MAX = 32
 /** Ends a pass early, so that workers without space are not offered every session in every pass. */
 const REFUSALS_PER_PASS_MAX = 64
 
-interface EvictionPorts {
+interface EvictionPorts extends Pick<BrokerPorts, 'clock' | 'logger'> {
   /** Configured ids of the node's workers, beginning with this one. */
   readonly workers: readonly NodeId[]
-  readonly clock: Clock
-  readonly logger: Logger
   readonly clients: Pick<ClientDirectory, 'clientIds' | 'find' | 'isDraining'>
   readonly ownership: Pick<ClusterOwnership, 'offer' | 'mayAcknowledge'>
   members(): readonly Member[]

@@ -1,13 +1,8 @@
 /** Converts the sessions that earlier releases stored to the current layout, in the background (PROTOCOL 16.12). */
-import type { Clock, Timer } from '../../../core/ports/clock.ts'
-import type { Logger } from '../../../core/ports/logger.ts'
-import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
+import type { BrokerPorts } from '../broker-ports.ts'
 
-interface JournalUpgradePorts {
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly journal: Pick<SessionJournal, 'convertSubscriptions' | 'appended' | 'committed'>
-}
+type JournalUpgradePorts = Pick<BrokerPorts, 'clock' | 'logger' | 'journal'>
 
 interface MigratedSessions {
   convertWatermarks(): Iterator<void, void>

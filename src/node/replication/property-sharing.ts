@@ -5,18 +5,10 @@
 import { pause } from '../../../core/backoff.ts'
 import { supports } from '../../../core/capabilities.ts'
 import type { NodeId } from '../../../core/ids.ts'
-import type { Capacity } from '../../../core/ports/capacity.ts'
-import type { Clock } from '../../../core/ports/clock.ts'
-import type { Logger } from '../../../core/ports/logger.ts'
 import type { Member } from '../../../core/ports/membership.ts'
-import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
+import type { BrokerPorts } from '../broker-ports.ts'
 
-interface PropertySharingPorts {
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly room: Pick<Capacity, 'lacksHeadroom'>
-  readonly journal: Pick<SessionJournal, 'payloads' | 'unshareProperties' | 'appended' | 'committed'>
-}
+type PropertySharingPorts = Pick<BrokerPorts, 'clock' | 'logger' | 'room' | 'journal'>
 
 /** Copying waits while the journal has more uncommitted writes. */
 const UNCOMMITTED_MAX = 100

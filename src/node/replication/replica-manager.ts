@@ -2,18 +2,16 @@ import type { Coordinator } from '../../../coordination/coordinator.ts'
 import { pause } from '../../../core/backoff.ts'
 import type { Incarnation, NodeId } from '../../../core/ids.ts'
 import type { InSyncRecord } from '../../../core/ports/replication/in-sync-record.ts'
-import type { Clock, Timer } from '../../../core/ports/clock.ts'
-import type { Logger } from '../../../core/ports/logger.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
 import { machineOf, workerNumberOf, type Member, type MemberReplica } from '../../../core/ports/membership.ts'
 import type { PromotedReplicas, StoreReplication } from '../../../core/ports/replication/store-replication.ts'
 import type { PropertySharing } from './property-sharing.ts'
 import { HOST_OFFLINE_MS, ReplicaAssignment } from './replica-assignment.ts'
 import type { Placed } from './replica-placement.ts'
 import { nextReplicaStatus } from './replica-status.ts'
+import type { BrokerPorts } from '../broker-ports.ts'
 
-interface ReplicaManagerPorts {
-  readonly clock: Clock
-  readonly logger: Logger
+interface ReplicaManagerPorts extends Pick<BrokerPorts, 'clock' | 'logger'> {
   readonly timeline: { now(): number }
   readonly replication: StoreReplication
   /** Absent on a promoted replica, which never promotes other replicas. */

@@ -4,16 +4,15 @@ import { getHeapStatistics } from 'node:v8'
 import { type ErrorCode, GrapevineError } from '../../../../core/errors.ts'
 import type { Incarnation } from '../../../../core/ids.ts'
 import type { Clock, Timer } from '../../../../core/ports/clock.ts'
-import type { Logger } from '../../../../core/ports/logger.ts'
 import type { HostedReplica } from '../../../../core/ports/replication/store-replication.ts'
 import { heapShare } from '../../../config/heap-share.ts'
 import type { LogLevelName } from '../../../observability/log-level.ts'
 import { logLevelOf } from '../../../observability/logger.ts'
 import { onChildExit } from '../../../system/child-exit.ts'
 import { remainingHeapFlags } from '../../../system/heap-flags.ts'
-import type { HostSettings, Promotion } from './promoted-broker.ts'
+import type { HostSettings, Promotion, PromotionPorts } from './promoted-broker.ts'
 import { deleteClones } from './replica-preload.ts'
-import type { DamageFinding, DamageReport } from '../../../../core/damage-report.ts'
+import type { DamageFinding } from '../../../../core/damage-report.ts'
 
 export interface PromoteMessage extends HostSettings {
   /** `suspect` may precede `promote`, and names a replica that is likely to be promoted. It is sent once per outage. */
@@ -41,28 +40,22 @@ const SPARE_MS = 30_000
 const STOP_GRACE_MS = 5000
 const STDERR = 2
 
+type ProcessPorts = Pick<PromotionPorts, 'clock' | 'logger' | 'damage'>
+
 export class PromotionProcesses {
   readonly #command: readonly string[]
   readonly #host: HostSettings
-  readonly #clock: Clock
-  readonly #logger: Logger
-  readonly #damage: DamageReport
+  readonly #ports: ProcessPorts
   #spare: PromotionProcess | undefined
   #spareTimeout: Timer | undefined
   /** The replica that the spare was last told about. */
   #suspected: HostedReplica | undefined
 
   /** `command`: the Node.js executable, followed by the arguments that make it run `servePromotion`. */
-  constructor(
-    command: readonly string[],
-    host: HostSettings,
-    { clock, logger, damage }: { clock: Clock; logger: Logger; damage: DamageReport },
-  ) {
+  constructor(command: readonly string[], host: HostSettings, ports: ProcessPorts) {
     this.#command = command
     this.#host = host
-    this.#clock = clock
-    this.#logger = logger
-    this.#damage = damage
+    this.#ports = ports
   }
 
   /** Starts a child for a failover that may begin soon, because loading the modules and sessions takes seconds. */
@@ -73,18 +66,18 @@ export class PromotionProcesses {
     if (last?.nodeId !== replica.nodeId || last.heardMs !== replica.heardMs)
       this.#spare.send(this.#message('suspect', replica))
     this.#suspected = replica
-    this.#spareTimeout = this.#clock.schedule(SPARE_MS, () => this.dismissSpare())
+    this.#spareTimeout = this.#ports.clock.schedule(SPARE_MS, () => this.dismissSpare())
   }
 
   promote(replica: HostedReplica): Promotion {
-    const clock = this.#clock
+    const { logger } = this.#ports
     const child =
-      this.#spare?.isRunning === true ? this.#spare : new PromotionProcess(this.#command, clock, this.#damage)
+      this.#spare?.isRunning === true ? this.#spare : new PromotionProcess(this.#command, this.#ports)
     this.#spare = undefined
-    const unwatch = logLevelOf(this.#logger)?.watch(level => child.send({ type: 'log-level', level }))
+    const unwatch = logLevelOf(logger)?.watch(level => child.send({ type: 'log-level', level }))
     void child.ended.then(unwatch, unwatch)
     child.send(this.#message('promote', replica))
-    this.#logger.info('the promoted replica runs in a child process', {
+    logger.info('the promoted replica runs in a child process', {
       event: 'failover.process-started',
       standsInFor: replica.nodeId,
       pid: child.pid,
@@ -93,7 +86,7 @@ export class PromotionProcesses {
   }
 
   #startSpare(): PromotionProcess {
-    const child = new PromotionProcess(this.#command, this.#clock, this.#damage)
+    const child = new PromotionProcess(this.#command, this.#ports)
     const cleanUp = (): Promise<void> => deleteClones(this.#host.config, child.pid ?? 0)
     void child.ended.then(cleanUp, cleanUp)
     return child
@@ -104,7 +97,7 @@ export class PromotionProcesses {
       type,
       ...this.#host,
       replica,
-      clockOriginMs: this.#clock.wallNow() - this.#clock.now(),
+      clockOriginMs: this.#ports.clock.wallNow() - this.#ports.clock.now(),
       heapShare: heapShare(this.#host.config),
     }
   }
@@ -123,7 +116,7 @@ class PromotionProcess implements Promotion {
   readonly #child: ChildProcess
   readonly #clock: Clock
 
-  constructor([executable = '', ...args]: readonly string[], clock: Clock, damage: DamageReport) {
+  constructor([executable = '', ...args]: readonly string[], { clock, damage }: ProcessPorts) {
     const flags = remainingHeapFlags(getHeapStatistics().used_heap_size)
     // In its own process group, so that Ctrl-C reaches only the host, whose drain waits for the failover.
     const child = spawn(executable, [...flags, ...args], {
