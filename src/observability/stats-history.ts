@@ -4,14 +4,6 @@ import { StatsRange, tenths } from './stats-range.ts'
 
 const SAMPLE_INTERVAL_MS = 2000
 
-/** The process's resource use during the last interval. */
-export interface ProcessStats {
-  /** CPU use, where 100 is one full core. */
-  readonly cpuPercent: number
-  readonly memoryBytes: number
-  readonly eventLoopDelayMs: number
-}
-
 /** Records recent message rates and connection counts, so that the dashboard's charts have a history when they open. */
 export class StatsHistory {
   readonly ranges = {
@@ -19,7 +11,8 @@ export class StatsHistory {
     '1h': new StatsRange(3_600_000, SAMPLE_INTERVAL_MS),
     '24h': new StatsRange(86_400_000, SAMPLE_INTERVAL_MS),
   }
-  process: ProcessStats = { cpuPercent: 0, memoryBytes: process.memoryUsage.rss(), eventLoopDelayMs: 0 }
+  /** The process's resource use during the last interval. A `cpuPercent` of 100 is one full core. */
+  process = { cpuPercent: 0, memoryBytes: process.memoryUsage.rss(), eventLoopDelayMs: 0 }
   readonly #metrics: ReadonlyMap<string, readonly Metric[]>
   /** Separate from the histogram of `/metrics`, which every scrape resets. */
   readonly #loopDelay = new LoopDelay()

@@ -22,7 +22,7 @@ import type { BrokerOptions } from '../broker-ports.ts'
 import { webhookLossFile } from '../data-dir.ts'
 import type { BrokerDirectory } from '../../directory/broker-directory.ts'
 import { LoadShedder } from '../load-shedder.ts'
-import { standaloneMesh, type Mesh } from '../mesh.ts'
+import { standaloneMesh } from '../mesh.ts'
 import { listenerMetrics } from '../metrics/listener-metrics.ts'
 import { storeMetrics } from '../metrics/store-metrics.ts'
 import type { NodeMembership } from './open-membership.ts'
@@ -31,18 +31,7 @@ import type { NodeStorage } from './open-storage.ts'
 import type { Startup } from './startup.ts'
 import type { UserStores } from './user-stores.ts'
 
-export interface OpenBroker {
-  readonly broker: BrokerNode
-  readonly admission: AdmissionControl
-  readonly directory: BrokerDirectory
-  readonly mesh: Mesh
-  readonly replication: NodeReplication | undefined
-  readonly events: EventListeners
-  readonly messaging: NodeMessaging
-  readonly webhooks: Webhooks
-  /** Empty at first. The broker's metrics cover the listeners that the caller adds. */
-  readonly listeners: Listener[]
-}
+export type OpenBroker = Readonly<Awaited<ReturnType<typeof openBroker>>>
 
 /** Opens the mesh, replication, trace export and webhooks, and builds the broker on them. The broker is not started yet. */
 export async function openBroker(
@@ -52,7 +41,7 @@ export async function openBroker(
   { isStandalone, isTrial, coordination, leaseStandby, restartNotice, identity }: NodeMembership,
   users: UserStores,
   otherMetrics: readonly Metric[],
-): Promise<OpenBroker> {
+) {
   const { config, components, ports, closers } = startup
   const { clock, logger } = ports
   const meshConfig = { node: { ...config.node, id: identity.nodeId }, mesh: config.mesh }
@@ -95,6 +84,7 @@ export async function openBroker(
   closers.add(() => spanExporter?.close())
   const webhooks = await openWebhooks(startup, isTrial)
   const events = new EventListeners(config.node.id, { clock, logger, webhooks })
+  // Empty at first. The broker's metrics cover the listeners that the caller adds.
   const listeners: Listener[] = []
   const broker: BrokerNode = new BrokerNode(
     {
@@ -139,17 +129,8 @@ export async function openBroker(
   const ready = broker.features.configuredQueues.ready
   const messaging = new NodeMessaging(broker.mqtt, { ...ports, ready })
   closers.add(() => messaging.close())
-  return {
-    broker,
-    admission,
-    directory: broker.features.directory as BrokerDirectory,
-    mesh,
-    replication,
-    events,
-    messaging,
-    webhooks,
-    listeners,
-  }
+  const directory = broker.features.directory as BrokerDirectory
+  return { broker, admission, directory, mesh, replication, events, messaging, webhooks, listeners }
 }
 
 async function openWebhooks({ config, ports, closers }: Startup, isTrial: boolean): Promise<Webhooks> {

@@ -3,8 +3,6 @@ import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { checkDisk } from '../../../coordination/replication/disk-check.ts'
 import { RestartNotice } from '../../../coordination/replication/restart-notice.ts'
 import { systemErrorCode } from '../../../core/errors.ts'
-import type { NodeId } from '../../../core/ids.ts'
-import type { LeaseStandby } from '../../../core/ports/lease-standby.ts'
 import { isMeshAnswering } from '../../mesh/is-listening.ts'
 import {
   dataDirId,
@@ -22,23 +20,7 @@ import type { NodeStorage } from './open-storage.ts'
 import type { Startup } from './startup.ts'
 import { startsAsTrial } from './trial.ts'
 
-export interface NodeMembership {
-  /** True if no other node can join, so that neither a mesh nor replication is needed. */
-  readonly isStandalone: boolean
-  /** True in a cluster made by `grapevine restore --trial`. */
-  readonly isTrial: boolean
-  readonly coordination: ReturnType<typeof guardCoordination>
-  readonly leaseStandby: LeaseStandby | undefined
-  readonly restartNotice: RestartNotice | undefined
-  /** The fields of `BrokerOptions` that identify the member. */
-  readonly identity: {
-    readonly nodeId: NodeId
-    readonly configuredId: NodeId | undefined
-    readonly dataDirId: string
-    readonly lockId: string | undefined
-    readonly isRenamed: boolean
-  }
-}
+export type NodeMembership = Readonly<Awaited<ReturnType<typeof openMembership>>>
 
 /**
  * Opens an embedded store if needed, postpones failover while the node starts, checks the disk, and determines the member id to join under.
@@ -49,9 +31,10 @@ export async function openMembership(
   { disk, integrity, replicated, journals, boot }: NodeStorage,
   etcd: OpenedCoordination | undefined,
   crashes = 0,
-): Promise<NodeMembership> {
+) {
   const { id, cluster, dataDir } = config.node
   let { coordinationStore } = etcd ?? components
+  // No other node can join a standalone one, so it needs neither a mesh nor replication.
   const isStandalone = coordinationStore === undefined && config.coordination.store === 'embedded'
   if (coordinationStore === undefined) {
     const own = await openNodeCoordination(dataDir, journals.store, ports)
@@ -94,13 +77,10 @@ export async function openMembership(
   }
   const { nodeId, configuredId } = isStandalone
     ? { nodeId: id }
-    : await joiningName(context, config, {
-        ownDirId,
-        lastName,
-        diskMark,
-      })
+    : await joiningName(context, config, { ownDirId, lastName, diskMark })
   const mayLoseWrites = replicated !== undefined && config.storage.sync !== 'always'
   await saveOpenBootId(dataDir, mayLoseWrites ? boot : undefined)
+  // The fields of `BrokerOptions` that identify the member.
   const identity = { nodeId, configuredId, ...held, isRenamed: nodeId !== lastName }
   return { isStandalone, isTrial, coordination, leaseStandby: etcd?.leaseStandby, restartNotice, identity }
 }

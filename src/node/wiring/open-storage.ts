@@ -1,12 +1,11 @@
 import { join } from 'node:path'
 import { limits } from '../../../core/limits.ts'
-import type { ReclaimOptions } from '../../storage/compaction/space-reclaimer.ts'
 import { hasTornLog } from '../../storage/level-log-check.ts'
 import { LevelStore } from '../../storage/level-store.ts'
 import { LingeringStore } from '../../storage/lingering-store.ts'
 import { PacedStore } from '../../storage/paced-store.ts'
 import { ReplicatedStore } from '../../storage/replication/replicated-store.ts'
-import { storeJournals, type StoreJournals } from '../../storage/store-journals.ts'
+import { storeJournals } from '../../storage/store-journals.ts'
 import { writeBufferBytesFor } from '../../storage/write-buffer.ts'
 import { bootId, machineRun } from '../../system/boot-id.ts'
 import { heapShare } from '../../config/heap-share.ts'
@@ -18,20 +17,10 @@ import { DamageReport } from '../../../core/damage-report.ts'
 import { OwnerIntegrity } from '../../storage/integrity/owner-integrity.ts'
 import { sparesSettings } from '../../storage/integrity/row-kinds.ts'
 
-export interface NodeStorage {
-  readonly room: ResourceMonitor
-  readonly disk: LevelStore
-  readonly reclaim: ReclaimOptions
-  readonly integrity: OwnerIntegrity
-  /** Wraps `disk`; undefined without replication. */
-  readonly replicated: ReplicatedStore | undefined
-  readonly journals: StoreJournals
-  /** Identifies the current boot of the machine. */
-  readonly boot: Awaited<ReturnType<typeof bootId>>
-}
+export type NodeStorage = Readonly<Awaited<ReturnType<typeof openStorage>>>
 
 /** Starts monitoring heap and disk, and opens the local store in the claimed data directory. */
-export async function openStorage({ config, components, ports, closers }: Startup): Promise<NodeStorage> {
+export async function openStorage({ config, components, ports, closers }: Startup) {
   const { clock, logger } = ports
   const { id: node, dataDir } = config.node
   const room = new ResourceMonitor(
