@@ -1,15 +1,11 @@
 /** Single sign-on: derives a caller's name and role from the claims of a verified JWT. */
 import { hasClaim, parseClaim, type Claims, type JwtVerifier } from '../../core/jwt-claims.ts'
 import { printable } from '../../core/logging/printable.ts'
+import type { NodeConfig } from '../config/schema.ts'
 import { refuse } from './admin-error.ts'
 
 /** The reloadable keys of `admin.jwt`. The lists hold `<claim>=<value>`. */
-export interface JwtRules {
-  readonly claims: readonly string[]
-  readonly usernameClaim: string
-  readonly operatorClaims: readonly string[]
-  readonly viewerClaims: readonly string[]
-}
+export type JwtRules = Omit<NodeConfig['admin']['jwt'], 'jwks'>
 
 const NAME_LENGTH_MAX = 256
 

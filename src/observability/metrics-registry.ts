@@ -3,22 +3,13 @@ import type { HistogramMetric, Metric } from '../../core/ports/operator/node-sta
 import type { NodeStatusSource } from '../schemas/admin/node-status.ts'
 import { LoopDelay } from './loop-delay.ts'
 
-/** One node's metrics in the Prometheus text format. */
-export interface MetricsRegistry {
-  readonly contentType: string
-  /** Renders the current values. */
-  text(): string
-  /** Stops measuring the event loop. */
-  close(): void
-}
-
 const PREFIX = 'grapevine_'
 
 /**
- * Creates a registry for one node; several may exist in one process. Node metrics get the prefix `grapevine_`, and
- * process metrics keep their standard names.
+ * Renders one node's metrics in the Prometheus text format; several registries may exist in one process. Node metrics get the
+ * prefix `grapevine_`, and process metrics keep their standard names.
  */
-export function createMetricsRegistry(source: Pick<NodeStatusSource, 'metrics'>): MetricsRegistry {
+export function createMetricsRegistry(source: Pick<NodeStatusSource, 'metrics'>) {
   const loopDelay = new LoopDelay()
   return {
     contentType: 'text/plain; version=0.0.4; charset=utf-8',
@@ -27,6 +18,7 @@ export function createMetricsRegistry(source: Pick<NodeStatusSource, 'metrics'>)
       const byName = Map.groupBy([...own, ...processMetrics(loopDelay)], ({ name }) => name)
       return `${Array.from(byName.values(), familyText).join('\n\n')}\n`
     },
+    /** Stops measuring the event loop. */
     close: () => loopDelay.close(),
   }
 }

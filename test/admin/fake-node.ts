@@ -395,7 +395,7 @@ export class FakeRouting implements RoutingControl {
     }
   }
 
-  routes({ nodeId, offset, limit }: RoutesQuery): RouteTable {
+  routes({ node: nodeId, offset, limit }: RoutesQuery): RouteTable {
     const all = ['a/+', 'b/+', 'c/+'].map(filter => ({
       nodeId: nodeId ?? 'node-1',
       group: null,

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
-import { createMetricsRegistry, type MetricsRegistry } from '../../src/observability/metrics-registry.ts'
+import { createMetricsRegistry } from '../../src/observability/metrics-registry.ts'
 
 describe('createMetricsRegistry', () => {
-  let registry: MetricsRegistry | undefined
+  let registry: ReturnType<typeof createMetricsRegistry> | undefined
   afterEach(() => registry?.close())
 
   function linesOf(...metrics: Metric[]): string[] {

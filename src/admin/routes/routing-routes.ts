@@ -34,7 +34,7 @@ export function addRoutingRoutes(api: AdminApi, { routing, queues, rules }: Port
         connectors: matching.flatMap(({ type, ...one }) => (type === undefined ? [] : { type, ...one })),
       }
     },
-    routes: ({ node, offset, limit }) => routing.routes({ nodeId: node, offset, limit }),
+    routes: query => routing.routes(query),
     holders({ filter }) {
       checkTopic('filter', routing.filterFault(filter))
       return { filter, holders: routing.holders(filter) }

@@ -92,7 +92,7 @@ export class RoutingInspector implements RoutingControl {
     }
   }
 
-  routes({ nodeId, offset, limit }: RoutesQuery): RouteTable {
+  routes({ node: nodeId, offset, limit }: RoutesQuery): RouteTable {
     const { remoteIndex, localIndex } = this.#node
     const nodes = this.#nodeRoutes()
     const wanted = nodes.filter(node => nodeId === undefined || node.nodeId === nodeId)

@@ -1,6 +1,6 @@
-import type { NodeId } from '../../../core/ids.ts'
 import type { QoS } from '../../../core/qos.ts'
-import type { ExplanationView, HoldersView, RoutesView } from './routing.ts'
+import type { ParsedInputOf } from './operation.ts'
+import type { ExplanationView, HoldersView, RoutesView, routingOps } from './routing.ts'
 
 export type Explanation = Omit<ExplanationView, 'nodeId'>
 export type LocalRecipient = Explanation['local']['clients'][number]
@@ -20,14 +20,7 @@ export interface ExplainQuery {
   readonly publisher: string
 }
 
-export interface RoutesQuery {
-  /** If set, only the patterns of the given node are listed. */
-  readonly nodeId: NodeId | undefined
-  /** Number of patterns to skip. */
-  readonly offset: number
-  /** Maximum number of patterns, ≥ 1. */
-  readonly limit: number
-}
+export type RoutesQuery = ParsedInputOf<typeof routingOps.routes>
 
 /** Operator queries about routing. They leave round-robin positions and route caches unchanged. */
 export interface RoutingControl {

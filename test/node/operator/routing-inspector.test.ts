@@ -307,7 +307,7 @@ describe('RoutingInspector', () => {
     const n1 = node.remote('n1', ...exact)
     n1.setPattern('', 'x/+', 1)
     n1.setPattern('g', 'x', 4)
-    const all = node.routing.routes({ nodeId: undefined, offset: 0, limit: 10 })
+    const all = node.routing.routes({ offset: 0, limit: 10 })
     assert.deepEqual(all.patterns, {
       total: 4,
       offset: 0,
@@ -318,9 +318,9 @@ describe('RoutingInspector', () => {
         { nodeId: 'n1', group: 'g', filter: 'x', members: 4 },
       ],
     })
-    const page = node.routing.routes({ nodeId: undefined, offset: 1, limit: 2 })
+    const page = node.routing.routes({ offset: 1, limit: 2 })
     assert.deepEqual(page.patterns.list, all.patterns.list.slice(1, 3))
-    assert.equal(node.routing.routes({ nodeId: 'n1', offset: 0, limit: 9 }).patterns.total, 2)
+    assert.equal(node.routing.routes({ node: 'n1', offset: 0, limit: 9 }).patterns.total, 2)
     const [self, other] = all.nodes
     assert.deepEqual([self?.exactFilters, self?.patterns, self?.sequence], [1, 2, 9])
     const { table } = other ?? {}
@@ -335,7 +335,7 @@ describe('RoutingInspector', () => {
     const subscriber = { ...node.subscribe('one', 'exact').subscriber, clientId: 'q', partitionRoute }
     for (const filter of ['a/#', 'a/b', 'both/+']) node.subscribe('q', filter, { subscriber })
     node.subscribe('one', 'both/+')
-    const { nodes, patterns } = node.routing.routes({ nodeId: undefined, offset: 0, limit: 10 })
+    const { nodes, patterns } = node.routing.routes({ offset: 0, limit: 10 })
     assert.deepEqual(
       patterns.list.map(({ group, filter }) => [group, filter]),
       [
@@ -346,14 +346,14 @@ describe('RoutingInspector', () => {
       ],
     )
     assert.deepEqual([patterns.total, nodes[0]?.patterns, nodes[0]?.exactFilters], [4, 4, 1])
-    const last = node.routing.routes({ nodeId: undefined, offset: 3, limit: 10 })
+    const last = node.routing.routes({ offset: 3, limit: 10 })
     assert.deepEqual(last.patterns.list, patterns.list.slice(3))
   })
 
   it('reports a false-positive rate close to the rate measured by lookups', () => {
     const node = new Inspected()
     node.remote('n1', ...Array.from({ length: 4500 }, (_, i) => `held/${i}`))
-    const [, other] = node.routing.routes({ nodeId: undefined, offset: 0, limit: 1 }).nodes
+    const [, other] = node.routing.routes({ offset: 0, limit: 1 }).nodes
     const asked = 20_000
     let wrong = 0
     for (let i = 0; i < asked; i++) wrong += node.remoteIndex.match(`absent/${i}`).length
