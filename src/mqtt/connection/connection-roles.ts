@@ -1,11 +1,9 @@
-/** The roles of a `ClientConnection`, which documents their members. Handlers and other components name only the roles that they use. */
+/** The roles of a `ClientConnection`, which documents their members. Components that it contains name only the roles that they use. */
 import type { EndCause } from '../../../core/logging/connection-end-log.ts'
 import type { ClientId } from '../../../core/ids.ts'
 import type { Grant } from '../../../core/ports/access-policy.ts'
 import type { ByteStream } from '../../../core/ports/byte-stream.ts'
-import type { AcknowledgementSlot } from './acknowledgement-queue.ts'
 import type { SendingTerms } from './publish-sender.ts'
-import type { Session } from '../session/session.ts'
 import type { PacketFault, ProtocolVersion } from '../wire/packet-types.ts'
 
 export type ConnectionState = 'new' | 'authenticating' | 'claiming' | 'connected' | 'closed'
@@ -46,16 +44,12 @@ export interface InputControl {
   state: ConnectionState
   readonly mayAcknowledge: boolean
   readonly unacknowledgedCount: number
-  awaitWake(): void
-  awaitAcknowledgements(): void
   continueReading(): void
 }
 
 export interface Responder {
   version: ProtocolVersion
   send(bytes: Uint8Array): void
-  openSlot(type: number, packetId: number, bytes?: Uint8Array): AcknowledgementSlot
-  slotReady(): void
   oversizeFault(byteCount: number): PacketFault | undefined
 }
 
@@ -65,10 +59,4 @@ export interface Closable {
   leave(withWill: boolean): void
   refuse(connack: Uint8Array | undefined, reasonCode: number, detail: string, cause?: ClosingCause): void
   abort(cause: EndCause, detail: string): void
-}
-
-/** A connection whose packets change a session. */
-export interface SessionConnection extends InputControl, Responder {
-  readonly session: Session | undefined
-  openReceives: Set<number> | undefined
 }

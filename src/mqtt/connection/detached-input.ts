@@ -6,24 +6,19 @@
  */
 import type { ClientId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
-import { handlePublish, type PublishingConnection } from '../handlers/publish.ts'
+import { handlePublish } from '../handlers/publish.ts'
 import type { PublishOrigin } from '../publish-origin.ts'
 import type { PacketFramer, PacketSink, SinkAction } from '../wire/packet-framer.ts'
 import { packetType } from '../wire/packet-types.ts'
-import type { ConnectionServices } from './connection-services.ts'
 import type { InputBacklog } from './input-backlog.ts'
-
-type ClosedConnection = PublishingConnection & {
-  detachedInput: DetachedInput | undefined
-  readonly services: ConnectionServices
-}
+import type { Connection } from '../handlers/connection.ts'
 
 export class DetachedInput implements PacketSink {
   /** The session's rights belong to the next connection, which may have another user. */
   readonly rights: PublishOrigin['rights']
   /** Backdates retained messages as it does a late will, so that they replace none that the client has published elsewhere since. */
   readonly late: PublishOrigin['late']
-  readonly #connection: ClosedConnection
+  readonly #connection: Connection
   readonly #clientId: ClientId
   readonly #framer: PacketFramer
   readonly #backlog: InputBacklog
@@ -32,13 +27,13 @@ export class DetachedInput implements PacketSink {
   readonly #waiters: (() => void)[] = []
 
   /** Takes over the unprocessed input of a connection that is paused at its gate, unless that would exceed the memory limit. */
-  static start(connection: ClosedConnection, framer: PacketFramer, backlog: InputBacklog): void {
+  static start(connection: Connection, framer: PacketFramer, backlog: InputBacklog): void {
     const { connectLimits, stats } = connection.services
     if (connectLimits.backlogTotal.bytes >= limits.readAheadBytesTotalMax) stats.detachedInputsDiscarded++
     else connection.detachedInput = new DetachedInput(connection, framer, backlog)
   }
 
-  private constructor(connection: ClosedConnection, framer: PacketFramer, backlog: InputBacklog) {
+  private constructor(connection: Connection, framer: PacketFramer, backlog: InputBacklog) {
     const { clock, connectLimits, retained, sessions } = connection.services
     const closedAt = retained.hybridClock.next()
     this.rights = connection.rights

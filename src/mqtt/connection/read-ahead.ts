@@ -6,37 +6,24 @@
  * acknowledgements in it are applied at once. Its PUBLISH packets stay there, unrouted and unacknowledged, so backpressure still protects
  * the slow subscriber, on whichever node it is.
  */
-import { applyAcknowledgement, type AcknowledgingConnection } from '../handlers/acknowledgement.ts'
+import { applyAcknowledgement } from '../handlers/acknowledgement.ts'
 import { isAcknowledgementCode } from '../wire/acknowledgement-codec.ts'
-import { EarlyRoutes, type EarlySubscriber } from '../subscribing/early-routes.ts'
+import { EarlyRoutes } from '../subscribing/early-routes.ts'
 import { pingresp } from '../wire/control-encoder.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'
 import { packetType } from '../wire/packet-types.ts'
 import { InputBacklog } from './input-backlog.ts'
-import type { ClientIdentity } from './connection-roles.ts'
-import type { ConnectionServices } from './connection-services.ts'
-import type { PublishGate } from './publish-gate.ts'
+import type { Connection } from '../handlers/connection.ts'
 
 /** The bit that marks QoS 2 in the first byte of PUBLISH. */
 const QOS_2_FLAG = 0x04
 
-interface PausedConnection extends AcknowledgingConnection, ClientIdentity {
-  readonly publishGate: PublishGate | undefined
-  readonly isBridge: boolean
-  readonly isLimited: boolean
-  readonly authorization: unknown
-  readonly isHeldBySubscriber: boolean
-  readonly isAttached: boolean
-  readonly services: EarlySubscriber['services'] &
-    Pick<ConnectionServices, 'connectLimits' | 'journal' | 'ownership' | 'slow'>
-}
-
 /** True if the client is throttled, or waits at its gate or for a slow subscriber. */
-export function needsReadAhead(connection: PausedConnection): boolean {
+export function needsReadAhead(connection: Connection): boolean {
   return connection.isLimited || connection.publishGate?.isBlocking === true || connection.isHeldBySubscriber
 }
 
-export function newBacklog(connection: PausedConnection): InputBacklog {
+export function newBacklog(connection: Connection): InputBacklog {
   const { session, services, authorization } = connection
   // A filter must not attract other nodes' messages before the authorization service has allowed it.
   const routes = session && authorization === undefined ? new EarlyRoutes(connection, session) : undefined
@@ -55,7 +42,7 @@ export function flushActionFor(first: number): SinkAction | undefined {
 }
 
 /** Applies the acknowledgements in `backlog`, and keeps the stream flowing unless the backlog is full. */
-export function readAhead(connection: PausedConnection, backlog: InputBacklog): void {
+export function readAhead(connection: Connection, backlog: InputBacklog): void {
   const { session, services, stream } = connection
   if (session === undefined) return
   if (backlog.acknowledgements.waitingCount > 0) applyEarly(connection, backlog)
@@ -67,7 +54,7 @@ export function readAhead(connection: PausedConnection, backlog: InputBacklog): 
   else stream.resume()
 }
 
-function applyEarly(connection: PausedConnection, backlog: InputBacklog): void {
+function applyEarly(connection: Connection, backlog: InputBacklog): void {
   const { session, services } = connection
   // During a takeover the session may already belong to another connection or node.
   if (session === undefined || !connection.isAttached || backlog.isFlushing) return

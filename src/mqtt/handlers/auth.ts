@@ -3,18 +3,10 @@ import type { AuthPacket } from '../wire/control-decoder.ts'
 import { encodeAuth } from '../wire/control-encoder.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
-import type { ClientIdentity, Closable, ConnectionState, Responder } from '../connection/connection-roles.ts'
-import type { ConnectionServices } from '../connection/connection-services.ts'
-import type { ClientAuthentication } from '../connection/client-authentication.ts'
-
-export interface AuthConnection extends ClientIdentity, Responder, Closable {
-  readonly state: ConnectionState
-  readonly authentication: ClientAuthentication | undefined
-  readonly services: Pick<ConnectionServices, 'access'>
-}
+import type { Connection } from './connection.ts'
 
 /** Handles AUTH, which continues an authentication or starts a re-authentication (MQTT 5 section 4.12). */
-export function handleAuth(connection: AuthConnection, packet: AuthPacket): SinkAction | PacketFault {
+export function handleAuth(connection: Connection, packet: AuthPacket): SinkAction | PacketFault {
   const { authentication } = connection
   if (authentication === undefined) return protocolError('AUTH without an authentication method in CONNECT') // [MQTT-4.12.0-7]
   const { reasonCode, authenticationMethod, authenticationData: data } = packet

@@ -6,56 +6,27 @@ import type { AuthorizationAnswer } from '../../../core/ports/topic-authorizer.t
 import type { Publication } from '../../../core/publication.ts'
 import { isReservedTopic, topicNameFault } from '../../../core/topic.ts'
 import { ClientAuthentication } from '../connection/client-authentication.ts'
-import {
-  AUTHORIZATION_UNAVAILABLE,
-  ClientAuthorization,
-  type AuthorizedConnection,
-} from '../connection/client-authorization.ts'
+import { AUTHORIZATION_UNAVAILABLE, ClientAuthorization } from '../connection/client-authorization.ts'
 import {
   checkCredentials,
   isStillAuthenticated,
   loggableUsername,
   userFaultOf,
-  type AuthenticatedConnection,
 } from '../connection/credential-check.ts'
 import { delayTargetOf } from '../delayed/delayed-ingress.ts'
 import { refusals } from '../publish-refusals.ts'
 import { protocolError, reason } from '../reason-codes.ts'
-import type { ClaimingConnection, ConnectRequest } from '../connection/connect-request.ts'
+import type { ConnectRequest } from '../connection/connect-request.ts'
 import type { Will } from '../wills/will.ts'
 import type { ConnectPacket } from '../wire/connect-decoder.ts'
 import { encodeRefusal } from '../wire/control-encoder.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
-import type { LinkConnection } from '../bridges/link-receiver.ts'
 import type { ConnectionServices } from '../connection/connection-services.ts'
 import { enterNamespace } from '../tenants/tenant-connect.ts'
+import type { Connection } from './connection.ts'
 
-export type ConnectingConnection = ClaimingConnection &
-  AuthenticatedConnection &
-  AuthorizedConnection &
-  LinkConnection & {
-    authorization: ClientAuthorization | undefined
-    isBridge: boolean
-    packetBytesMax: number
-    readonly openedAtMs: number
-    readonly services: Pick<
-      ConnectionServices,
-      | 'admission'
-      | 'bans'
-      | 'connectLimits'
-      | 'connectMemory'
-      | 'ingress'
-      | 'links'
-      | 'random'
-      | 'refused'
-      | 'router'
-      | 'sessions'
-      | 'stats'
-    >
-  }
-
-type Request = ConnectRequest & { readonly connection: ConnectingConnection }
+type Request = ConnectRequest & { readonly connection: Connection }
 
 /**
  * Handles CONNECT:
@@ -70,7 +41,7 @@ type Request = ConnectRequest & { readonly connection: ConnectingConnection }
  * `connectionsMax`.
  */
 export function handleConnect(
-  connection: ConnectingConnection,
+  connection: Connection,
   packet: ConnectPacket,
   isFollowedByPublish: boolean,
 ): SinkAction {
@@ -192,7 +163,7 @@ const BANNED = 'an operator has banned the client, its user or its address'
  * TOPIC must be allowed in any case.
  */
 async function authorizeWill(
-  connection: ConnectingConnection,
+  connection: Connection,
   authorization: ClientAuthorization,
   { topic, qos, retain }: Pick<Publication, 'topic' | 'qos' | 'retain'>,
 ): Promise<AuthorizationAnswer> {
@@ -237,7 +208,7 @@ interface RefusalOptions {
 
 function connectFault(
   packet: ConnectPacket,
-  { options, ingress }: ConnectingConnection['services'],
+  { options, ingress }: ConnectionServices,
 ): PacketFault | undefined {
   const { version, clientId, cleanStart, will } = packet
   if (clientId === '' && version < 5 && !cleanStart) {
@@ -278,7 +249,7 @@ function willOf(
   return { publication, messageExpirySeconds, delaySeconds }
 }
 
-function connectRequest(connection: ConnectingConnection, packet: ConnectPacket): Request {
+function connectRequest(connection: Connection, packet: ConnectPacket): Request {
   const { options, random, router } = connection.services
   const { version, cleanStart, keepAliveSeconds } = packet
   const assigned = packet.clientId === ''

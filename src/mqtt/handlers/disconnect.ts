@@ -2,20 +2,10 @@ import { protocolError, reason } from '../reason-codes.ts'
 import type { DisconnectPacket } from '../wire/control-decoder.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
-import type { Closable } from '../connection/connection-roles.ts'
-import type { ConnectionServices } from '../connection/connection-services.ts'
-import type { Session } from '../session/session.ts'
-
-export interface LeavingConnection extends Closable {
-  readonly session: Session | undefined
-  readonly services: Pick<ConnectionServices, 'sessions'>
-}
+import type { Connection } from './connection.ts'
 
 /** Handles DISCONNECT. The will is discarded only on a normal disconnection [MQTT-3.14.4-3]. */
-export function handleDisconnect(
-  connection: LeavingConnection,
-  packet: DisconnectPacket,
-): SinkAction | PacketFault {
+export function handleDisconnect(connection: Connection, packet: DisconnectPacket): SinkAction | PacketFault {
   const { session } = connection
   const expiry = packet.sessionExpirySeconds
   if (expiry !== undefined && session !== undefined) {

@@ -1,23 +1,17 @@
 import { containsPublish } from '../../../core/contains-publish.ts'
 import { malformed, protocolError, reason } from '../reason-codes.ts'
-import { isPadded, type SinkAction } from '../wire/packet-framer.ts'
+import { isPadded, type PacketFramer, type SinkAction } from '../wire/packet-framer.ts'
 import { decodeConnect, versionOfConnect } from '../wire/connect-decoder.ts'
 import { decodeControl } from '../wire/control-decoder.ts'
 import { pingresp } from '../wire/control-encoder.ts'
 import { ANY_PACKET_BYTES, packetType, type PacketFault, type ProtocolVersion } from '../wire/packet-types.ts'
-import { handleAcknowledgement, type AcknowledgingConnection } from './acknowledgement.ts'
-import { handleAuth, type AuthConnection } from './auth.ts'
-import { handleConnect, type ConnectingConnection } from './connect.ts'
-import { handleDisconnect, type LeavingConnection } from './disconnect.ts'
-import { handlePublish, type PublishingConnection } from './publish.ts'
-import { handleSubscribe, handleUnsubscribe, type SubscribingConnection } from './subscribe.ts'
-
-type Connection = AcknowledgingConnection &
-  AuthConnection &
-  ConnectingConnection &
-  LeavingConnection &
-  PublishingConnection &
-  SubscribingConnection
+import { handleAcknowledgement } from './acknowledgement.ts'
+import { handleAuth } from './auth.ts'
+import { handleConnect } from './connect.ts'
+import { handleDisconnect } from './disconnect.ts'
+import { handlePublish } from './publish.ts'
+import { handleSubscribe, handleUnsubscribe } from './subscribe.ts'
+import type { Connection } from './connection.ts'
 
 /** Packet types whose reserved flags are 0010. All others except PUBLISH have 0000 [MQTT-2.1.3-1]. */
 const FLAGGED: ReadonlySet<number> = new Set([
@@ -139,4 +133,22 @@ function refuseUnreadable(connection: Connection, fault: PacketFault): SinkActio
     connection.refuse(unacceptableProtocol, fault.reasonCode, fault.detail)
   else connection.fail(fault)
   return 'closed'
+}
+
+/**
+ * Call after each chunk from a client that is not yet accepted, with the framer's fault, if any. Reserves memory for
+ * the incomplete packet and, on a fault, detects the protocol version in which to refuse the client.
+ */
+export function faultBeforeConnect(
+  connection: Connection,
+  { incomplete, isPaused }: PacketFramer,
+  found: PacketFault | undefined,
+): PacketFault | undefined {
+  const { connectMemory } = connection.services
+  const fault = found ?? (isPaused ? undefined : connectMemory.hold(connection, incomplete.length))
+  if (fault === undefined || connection.state !== 'new') return fault
+  const version = versionOfConnect(incomplete, 0, incomplete.length)
+  if (version === undefined) return { ...fault, reasonCode: reason.malformedPacket } // no CONNACK is sent
+  connection.version = version
+  return fault
 }

@@ -6,7 +6,6 @@ import { fullTopic } from '../../../core/directory/tenant-names.ts'
 import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts'
 import type { ClientAuthorization } from '../connection/client-authorization.ts'
 import type { Receipt } from '../connection/client-publications.ts'
-import type { InputBacklog } from '../connection/input-backlog.ts'
 import { PlainPublication } from '../connection/plain-publication.ts'
 import { PublishGate } from '../connection/publish-gate.ts'
 import { malformed, protocolError, reason } from '../reason-codes.ts'
@@ -15,29 +14,9 @@ import { packetType, type PacketFault } from '../wire/packet-types.ts'
 import type { PublishDecoder } from '../wire/publish-decoder.ts'
 import type { Session } from '../session/session.ts'
 import { lacksSpace, refusals, type Refusal } from '../publish-refusals.ts'
-import type { ClientIdentity, Closable, SessionConnection } from '../connection/connection-roles.ts'
-import type { ConnectionServices } from '../connection/connection-services.ts'
-import type { PublishOrigin } from '../publish-origin.ts'
-import type { PublishThrottle } from '../connection/publish-throttle.ts'
-import type { LinkReceiver } from '../bridges/link-receiver.ts'
+import type { Connection } from './connection.ts'
 
 const NO_RESPONSE = new Uint8Array()
-
-export interface PublishingConnection
-  extends SessionConnection, Closable, ClientIdentity, Pick<PublishOrigin, 'source' | 'rights'> {
-  readonly link: LinkReceiver | undefined
-  readonly throttle: PublishThrottle | undefined
-  readonly authorization: ClientAuthorization | undefined
-  readonly backlog: InputBacklog | undefined
-  readonly isHeld: boolean
-  publishGate: PublishGate | undefined
-  hookVerdict: HookVerdict | undefined
-  topicAliases: Map<number, string> | undefined
-  readonly services: Pick<
-    ConnectionServices,
-    'barrier' | 'clock' | 'decoder' | 'ingress' | 'journal' | 'options' | 'refused' | 'stats' | 'timeline'
-  >
-}
 
 /**
  * Handles PUBLISH:
@@ -51,7 +30,7 @@ export interface PublishingConnection
  *    (acknowledgement-queue.ts).
  */
 export function handlePublish(
-  connection: PublishingConnection,
+  connection: Connection,
   bytes: Uint8Array,
   start: number,
   bodyStart: number,
@@ -113,7 +92,7 @@ export function handlePublish(
 
 /** Returns undefined if the authorization service allows the message. */
 function denialOf(
-  connection: PublishingConnection,
+  connection: Connection,
   authorization: ClientAuthorization,
   topic: string,
 ): Refusal | 'dropped' | 'pending' | undefined {
@@ -132,7 +111,7 @@ function denialOf(
 
 /** Returns true, and schedules a retry, if the message must wait for a shared retained index (PROTOCOL 10.11). */
 function awaitIndex(
-  connection: PublishingConnection,
+  connection: Connection,
   topic: string,
   verdict: HookVerdict | 'disconnect' | undefined,
 ): boolean {
@@ -151,7 +130,7 @@ function awaitIndex(
 
 /** After an asynchronous call of the hook, the packet is retried, which checks the ACL and the lease again. */
 function hookVerdictOf(
-  connection: PublishingConnection,
+  connection: Connection,
   hook: Pick<PublishHook, 'call'>,
   topic: string,
   refusal: Refusal | 'dropped' | undefined,
@@ -172,7 +151,7 @@ function hookVerdictOf(
 }
 
 function callHook(
-  connection: PublishingConnection,
+  connection: Connection,
   hook: Pick<PublishHook, 'call'>,
   topic: string,
 ): HookVerdict | 'pending' {
@@ -199,7 +178,7 @@ function topicFaultOf(fault: TopicFault): PacketFault {
 }
 
 /** Returns the alias's topic, first storing the mapping if the packet has a topic [MQTT-3.3.2-7] [MQTT-3.3.2-12]. */
-function resolveAlias(connection: PublishingConnection, topicAlias: number): string | PacketFault {
+function resolveAlias(connection: Connection, topicAlias: number): string | PacketFault {
   const { decoder, options } = connection.services
   const { topic } = decoder
   if (topicAlias === 0 || topicAlias > options.topicAliasMax) {
@@ -212,7 +191,7 @@ function resolveAlias(connection: PublishingConnection, topicAlias: number): str
   return topic
 }
 
-function refusalOf(connection: PublishingConnection, topic: string): Refusal | undefined {
+function refusalOf(connection: Connection, topic: string): Refusal | undefined {
   const { services, session, throttle } = connection
   const { decoder } = services
   if (decoder.isUtf8Payload && !isUtf8(decoder.payload)) return refusals.notUtf8
@@ -236,7 +215,7 @@ function isRetransmission({ qos, packetId }: PublishDecoder, session: Session | 
  * Returns 'retry' if a QoS ≥ 1 message must wait, or undefined to proceed. Many clients ignore Receive Maximum, so they are slowed down like
  * MQTT 3 clients. That cannot limit the open QoS 2 exchanges, whose PUBREL packets would wait too, so too many of those are a fault.
  */
-function holdOf(connection: PublishingConnection): SinkAction | PacketFault | undefined {
+function holdOf(connection: Connection): SinkAction | PacketFault | undefined {
   const { services, session, openReceives } = connection
   const { decoder, options } = services
   if (session === undefined) return 'closed'
@@ -256,12 +235,7 @@ function holdOf(connection: PublishingConnection): SinkAction | PacketFault | un
   return 'retry'
 }
 
-function routeUnacknowledged(
-  connection: PublishingConnection,
-  topic: string,
-  start: number,
-  bodyStart: number,
-): void {
+function routeUnacknowledged(connection: Connection, topic: string, start: number, bodyStart: number): void {
   const { services, session, version } = connection
   const { decoder } = services
   const { bytes, payloadStart, payloadEnd, properties } = decoder
@@ -282,7 +256,7 @@ function routeUnacknowledged(
 
 /** Routes a QoS 2 message, unless the hook dropped it. Its packet identifier and every local recipient's copy are committed atomically. */
 function routeExactlyOnce(
-  connection: PublishingConnection,
+  connection: Connection,
   publication: Publication | undefined,
   slot: AcknowledgementSlot,
 ): void {
@@ -312,7 +286,7 @@ function routeExactlyOnce(
   if (session.isJournaled) slot.requireCommitted(journal.appended)
 }
 
-function route(connection: PublishingConnection, publication: Publication, slot: AcknowledgementSlot): void {
+function route(connection: Connection, publication: Publication, slot: AcknowledgementSlot): void {
   const { link, services } = connection
   const refusal =
     link === undefined
@@ -327,7 +301,7 @@ function route(connection: PublishingConnection, publication: Publication, slot:
  * Refuses a message in MQTT 3, which has no negative acknowledgement. The earlier messages are acknowledged first; otherwise the client
  * would resend them, and subscribers would get duplicates, with every attempt.
  */
-function disconnectUnacknowledged(connection: PublishingConnection, slot: AcknowledgementSlot): void {
+function disconnectUnacknowledged(connection: Connection, slot: AcknowledgementSlot): void {
   const { reasonCode, detail } = refusals.noSpace
   slot.bytes = NO_RESPONSE
   slot.afterwards = () => connection.services.clock.defer(() => connection.disconnect(reasonCode, detail))
@@ -336,14 +310,14 @@ function disconnectUnacknowledged(connection: PublishingConnection, slot: Acknow
 }
 
 /** Copies the packet's bytes, so that a queued message does not keep the whole network chunk alive. */
-function copyPublication(connection: PublishingConnection, topic: string): Publication {
+function copyPublication(connection: Connection, topic: string): Publication {
   const { decoder } = connection.services
   const { properties } = decoder
   return publicationOf(connection, topic, decoder.copyPayload(), properties && Buffer.from(properties))
 }
 
 function publicationOf(
-  { services, session }: PublishingConnection,
+  { services, session }: Connection,
   topic: string,
   payload: Uint8Array,
   properties: Uint8Array | undefined,

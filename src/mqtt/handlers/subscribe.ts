@@ -6,8 +6,6 @@ import { aclTopicOf, isQueueFilter, parseQueueFilter } from '../../../core/queue
 import { fullFilter } from '../../../core/directory/tenant-names.ts'
 import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts'
 import { barrierLevelOf, barrierTimeoutOf } from '../connection/barrier-level.ts'
-import type { ClientAuthorization } from '../connection/client-authorization.ts'
-import type { InputBacklog } from '../connection/input-backlog.ts'
 import { PublishGate } from '../connection/publish-gate.ts'
 import type { EarlyBarrier } from '../subscribing/early-routes.ts'
 import { malformed, protocolError, reason } from '../reason-codes.ts'
@@ -20,28 +18,15 @@ import {
   overQuota,
   retainedStarter,
   type GrantedSubscription,
-  type Subscriber,
 } from '../subscribing/grant-subscription.ts'
 import type { RequestedSubscription, SubscribePacket, UnsubscribePacket } from '../wire/control-decoder.ts'
 import { encodeSuback, encodeUnsuback, subackBytes } from '../wire/control-encoder.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
-import type { ClientIdentity, SessionConnection } from '../connection/connection-roles.ts'
-import type { ConnectionServices } from '../connection/connection-services.ts'
-import type { RetainedDelivery } from '../retained/retained-delivery.ts'
+import type { Connection } from './connection.ts'
 
 /** How often an UNSUBSCRIBE checks whether its subscription has read a shared retained index. */
 const FIRST_BATCH_RETRY_MS = 10
-
-export interface SubscribingConnection extends SessionConnection, ClientIdentity {
-  readonly isBridge: boolean
-  readonly authorization: ClientAuthorization | undefined
-  readonly backlog: InputBacklog | undefined
-  publishGate: PublishGate | undefined
-  readonly pendingRetained: RetainedDelivery | undefined
-  retainedDelivery(session: Session): RetainedDelivery
-  readonly services: Subscriber['services'] & Pick<ConnectionServices, 'journal' | 'ownership'>
-}
 
 interface CreatedSubscription extends GrantedSubscription {
   readonly index: number
@@ -60,10 +45,7 @@ interface Subscribed {
  * Handles SUBSCRIBE. Each filter is granted or refused individually. SUBACK waits until the subscriptions have propagated
  * as far as the barrier level requires, or the barrier times out. For a journaled session it also waits for the commit.
  */
-export function handleSubscribe(
-  connection: SubscribingConnection,
-  packet: SubscribePacket,
-): SinkAction | PacketFault {
+export function handleSubscribe(connection: Connection, packet: SubscribePacket): SinkAction | PacketFault {
   const { session, services } = connection
   if (session === undefined) return 'closed'
   if (!services.ownership.mayAcknowledge()) {
@@ -135,17 +117,14 @@ function requestOf({ topic: text, qos }: RequestedSubscription): TopicRequest {
 }
 
 /** Also ends an earlier subscription to the filter, which would otherwise keep delivering, because the service is not asked about deliveries. */
-function deny(connection: SubscribingConnection, session: Session, filter: string): number {
+function deny(connection: Connection, session: Session, filter: string): number {
   connection.services.refused.deniedByService(connection, filter)
   unsubscribe(connection, session, filter)
   return reason.notAuthorized
 }
 
 /** Returns a fault, before any change is made, if a filter is malformed or the response would be too large. */
-function faultOfFilters(
-  connection: SubscribingConnection,
-  filters: readonly string[],
-): PacketFault | undefined {
+function faultOfFilters(connection: Connection, filters: readonly string[]): PacketFault | undefined {
   if (filters.some(filter => isMalformedFilter(filter, connection.version)))
     return malformed('malformed topic filter') // [MQTT-4.7.1-1] [MQTT-4.7.3-1] [MQTT-4.8.2-2]
   return connection.oversizeFault(subackBytes(filters.length))
@@ -153,7 +132,7 @@ function faultOfFilters(
 
 /** Holds SUBACK, and the connection's next PUBLISH, until the subscriptions have propagated to `level`. */
 function awaitBarrier(
-  connection: SubscribingConnection,
+  connection: Connection,
   session: Session,
   level: AppliedLevel,
   subscribed: Subscribed,
@@ -179,7 +158,7 @@ function awaitBarrier(
 
 /** `settled` grants the subscriptions anyway; the other levels roll them back and report 0x80 Unspecified error (PROTOCOL 1.4). */
 function onBarrierTimeout(
-  connection: SubscribingConnection,
+  connection: Connection,
   session: Session,
   level: AppliedLevel,
   { slot, codes, created, begin }: Subscribed,
@@ -212,7 +191,7 @@ function recordOf(text: string, subscription: LocalSubscription): SubscriptionRe
  * of retained messages, are still delivered. A durable queue's unsent messages are not.
  */
 export function handleUnsubscribe(
-  connection: SubscribingConnection,
+  connection: Connection,
   { unsubscriptions, messageId: packetId }: UnsubscribePacket,
 ): SinkAction | PacketFault {
   const { session, services } = connection
@@ -237,7 +216,7 @@ export function handleUnsubscribe(
 }
 
 /** Returns the UNSUBACK reason code. */
-function unsubscribe(connection: SubscribingConnection, session: Session, filter: string): number {
+function unsubscribe(connection: Connection, session: Session, filter: string): number {
   connection.backlog?.routes?.memberships.leave(filter)
   const parsed = parseFilter(filter)
   if (parsed && !session.rights.mayUnsubscribe(parsed.filter, parsed.group)) return reason.notAuthorized
