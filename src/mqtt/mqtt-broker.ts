@@ -13,7 +13,7 @@ import { BufferPool } from './connection/buffer-pool.ts'
 import type { ConnectionServices } from './connection/connection-services.ts'
 import { ConnectLimits } from './connection/connect-limits.ts'
 import { ConnectMemory } from './connection/connect-memory.ts'
-import type { CurrentAccess } from './mqtt-services.ts'
+import type { CurrentAccess, NodeServices } from './mqtt-services.ts'
 import { newMqttStats } from './mqtt-stats.ts'
 import type { MqttOptions } from './mqtt-options.ts'
 import { OwnPublications } from './own-publications.ts'
@@ -34,35 +34,12 @@ import { PublishEncoder } from './wire/publish-encoder.ts'
 import { PublishIngress } from './publish-ingress.ts'
 
 /** The MQTT layer's dependencies on the rest of the node. */
-export type MqttPorts = Pick<
-  ConnectionServices,
-  | 'clock'
-  | 'timeline'
-  | 'random'
-  | 'logger'
-  | 'room'
-  | 'admission'
-  | 'router'
-  | 'ownership'
-  | 'index'
-  | 'interest'
-  | 'barrier'
-  | 'forwarder'
-  | 'bans'
-  | 'events'
-  | 'journal'
-  | 'queues'
-  | 'links'
-  | 'willStorage'
-  | 'clockSync'
-> & {
+export interface MqttPorts extends NodeServices, Pick<ConnectionServices, 'queues' | 'links'> {
   readonly retainedIndex: RetainedIndex
   readonly retainedJournal: RetainedJournal
   readonly retainedPayloads: RetainedPayloads
   /** The initial access policy; see `MqttBroker.setAccess`. */
   readonly access: AccessPolicy
-  /** Returns the used size of the V8 heap in bytes; absent if it cannot be measured. */
-  readonly heapBytes?: (() => number) | undefined
 }
 
 const SWEEP_RETAINED_MS = 60_000

@@ -45,9 +45,8 @@ export interface WillStorage {
   isJournalSufficient(): boolean
 }
 
-/** Services shared across a node's MQTT layer. Components `Pick` the ones they use. */
-export interface MqttServices {
-  readonly options: MqttOptions
+/** The services that the rest of the node supplies to its MQTT layer. */
+export interface NodeServices {
   readonly clock: Clock
   readonly timeline: Pick<Timeline, 'now' | 'downtimeMs' | 'stoppedAtWallMs' | 'wallAt' | 'pastAt'>
   readonly random: Random
@@ -58,16 +57,25 @@ export interface MqttServices {
   readonly journal: SessionJournal
   readonly index: LocalIndex
   readonly interest: InterestListener
-  readonly windows: InflightWindows
   readonly barrier: RouteBarrier
   readonly router: PublishRouter
   readonly forwarder: Forwarder
   /** Checks clients against the operator's bans; if absent, no client is banned. */
   readonly bans?: { isBanned(client: BanCandidate): boolean }
-  readonly access: CurrentAccess
   readonly willStorage: WillStorage
   /** Tells whether a starting node knows the cluster time yet; see `ClockSync`. If absent, the clock is taken to be correct. */
   readonly clockSync?: { readonly mayBeBehind: boolean; whenSynchronized(): Promise<void> | undefined }
+  /** Absent if nothing consumes client events. */
+  readonly events?: ClientEvents | undefined
+  /** Returns the used size of the V8 heap in bytes; absent if it cannot be measured. */
+  readonly heapBytes?: (() => number) | undefined
+}
+
+/** Services shared across a node's MQTT layer. Components `Pick` the ones they use. */
+export interface MqttServices extends NodeServices {
+  readonly options: MqttOptions
+  readonly access: CurrentAccess
+  readonly windows: InflightWindows
   readonly scheduler: OutputScheduler
   readonly pool: BufferPool
   readonly connectMemory: ConnectMemory
@@ -80,8 +88,6 @@ export interface MqttServices {
   /** The sessions that have been given a shared-subscription message since the last check of `SharedMemberMonitor`. */
   readonly sharedRecipients: Set<string>
   readonly ended: ConnectionEndLog
-  /** Absent if nothing consumes client events. */
-  readonly events?: ClientEvents | undefined
   readonly reader: QueueReader
   /** The part of `QueuePort` that is told when a consumer connects, disconnects or changes its subscriptions, or a session is lost. */
   readonly queues?:

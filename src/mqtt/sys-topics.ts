@@ -11,11 +11,9 @@ import { brokerMessage } from './own-publications.ts'
 import type { RetainedMessages } from './retained/retained-messages.ts'
 import type { SessionRegistry } from './session/session-registry.ts'
 
-export interface SysTopicSources extends Pick<MqttServices, 'clock' | 'router' | 'index' | 'stats'> {
+interface SysTopicSources extends Pick<MqttServices, 'clock' | 'router' | 'index' | 'stats' | 'heapBytes'> {
   readonly retained: RetainedMessages
   readonly sessions: SessionRegistry
-  /** Returns the used size of the V8 heap in bytes; absent if it cannot be measured. */
-  readonly heapBytes?: (() => number) | undefined
 }
 
 type Values = Readonly<Record<string, number>>

@@ -28,7 +28,7 @@ import { StagedSession } from './staged-session.ts'
 import { closeFinishedTails } from './tail-marks.ts'
 import { TailMerger } from './tail-merger.ts'
 
-interface ArrivalComponents {
+export interface ArrivalComponents {
   readonly held: HeldSessions
   readonly orphans: OrphanedMessages
   readonly waits: ArrivalWaits

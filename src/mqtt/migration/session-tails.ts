@@ -13,23 +13,16 @@ import type { ArrivingTails, TailAnswer, TailFrame } from '../../../core/ports/s
 import type { ConnectClaims } from '../connection/connect-request.ts'
 import type { SessionEstablisher } from '../connection/session-establisher.ts'
 import type { MqttServices } from '../mqtt-services.ts'
-import type { CommitWaiters } from '../session/commit-waiters.ts'
-import type { HeldSessions } from '../session/held-sessions.ts'
-import type { OrphanedMessages } from '../session/orphaned-messages.ts'
 import type { Session } from '../session/session.ts'
-import { type ArrivalWaits, releaseHeld } from './arrival-waits.ts'
-import type { SessionArrivals } from './session-arrivals.ts'
+import { releaseHeld } from './arrival-waits.ts'
+import type { ArrivalComponents, SessionArrivals } from './session-arrivals.ts'
 import { isAwaited, withoutWaits, markOf } from './tail-marks.ts'
 import { type MergerServices, TailMerger } from './tail-merger.ts'
 
-interface TailComponents {
+interface TailComponents extends ArrivalComponents {
   readonly claims: Pick<ConnectClaims, 'has'>
-  readonly held: HeldSessions
-  readonly orphans: OrphanedMessages
   readonly arrivals: SessionArrivals
   readonly establisher: SessionEstablisher
-  readonly waits: ArrivalWaits
-  readonly commits: CommitWaiters
 }
 
 type TailServices = MergerServices & Pick<MqttServices, 'journal' | 'room'>

@@ -13,28 +13,6 @@ import type { Subscriber } from './slow-subscribers.ts'
 import type { SessionHistory } from '../migration/session-history.ts'
 import { endOfGap } from '../migration/tail-marks.ts'
 
-export type SessionServices = Pick<
-  MqttServices,
-  | 'journal'
-  | 'ownership'
-  | 'router'
-  | 'index'
-  | 'interest'
-  | 'room'
-  | 'stats'
-  | 'options'
-  | 'clock'
-  | 'timeline'
-  | 'slow'
-  | 'sharedRecipients'
-  | 'windows'
-  | 'reader'
-  | 'access'
-  | 'queues'
-  | 'overlaps'
-  | 'repeats'
->
-
 /** Held publishers resume once a full session has drained to this fraction of its limits, or earlier on a timeout or disconnect. */
 const RESUME_FRACTION = 7 / 8
 
@@ -56,9 +34,9 @@ export abstract class SessionQueue {
   existingHistory: SessionHistory | undefined
   /** Messages below this position may have been queued under another user or ACL, or on another node, so they are authorized again. */
   protected reauthorizeBelow = 0
-  protected readonly services: SessionServices
+  protected readonly services: MqttServices
 
-  constructor(clientId: ClientId, services: SessionServices) {
+  constructor(clientId: ClientId, services: MqttServices) {
     this.clientId = clientId
     this.services = services
   }

@@ -28,7 +28,7 @@ import { heldFrom } from '../migration/tail-marks.ts'
 import { ANY_PACKET_BYTES } from '../wire/packet-types.ts'
 import type { Will } from '../wills/will.ts'
 import { SessionDelivery } from './session-delivery.ts'
-import type { SessionServices } from './session-queue.ts'
+import type { MqttServices } from '../mqtt-services.ts'
 
 /** A shared-subscription message whose session has ended or unsubscribed, to be delivered to another member of the group. */
 export type OrphanedMessage = Required<Pick<QueuedRecord, 'position' | 'publication'>> & {
@@ -60,7 +60,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
   /** The durable-queue messages that the client holds; undefined until it consumes from a queue. */
   queueDeliveries: QueueDeliveries | undefined
 
-  constructor(clientId: ClientId, token: FencingToken, isClaimed: boolean, services: SessionServices) {
+  constructor(clientId: ClientId, token: FencingToken, isClaimed: boolean, services: MqttServices) {
     super(clientId, services)
     this.token = token
     this.isClaimed = isClaimed
