@@ -97,7 +97,7 @@ describe('the publish rate limit', () => {
     const [fast] = [await harness.connect('fast'), await harness.connect('other')]
     const limited = (): string[] =>
       [...sessions.sessions.values()]
-        .filter(({ client }) => client?.isLimited)
+        .filter(({ client }) => client?.connection.isLimited)
         .map(({ clientId }) => clientId)
     publish(fast, 10)
     assert.deepEqual(limited(), [])

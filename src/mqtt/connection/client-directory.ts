@@ -103,9 +103,9 @@ export class ClientDirectory {
     return {
       clientId,
       connected: isConnected,
-      username: session.rights.username || session.client?.claimedUsername,
-      remote: session.client?.remote,
-      limited: session.client?.isLimited === true,
+      username: session.rights.username || session.client?.connection.claimedUsername,
+      remote: session.client?.connection.remote,
+      limited: session.client?.connection.isLimited === true,
       subscriptions: session.subscriptions.size,
       queued: session.queuedCount,
       inflight: session.inflightCount,

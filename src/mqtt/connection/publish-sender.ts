@@ -8,11 +8,10 @@ import { limits } from '../../../core/limits.ts'
 import type { PlainPacket, Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { packetIdOf, type QueuedMessage } from '../session/delivery-queue.ts'
-import type { PublishGate } from './publish-gate.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { ProtocolVersion } from '../wire/packet-types.ts'
 import { NO_EXTRAS, type EncodedPublish, type PublishExtras } from '../wire/publish-encoder.ts'
-import type { IdentifiedCopy, SessionClient } from '../session/session-client.ts'
+import type { AttachedConnection, IdentifiedCopy, SessionClient } from '../session/session-client.ts'
 import { mayCopyRun } from './output-buffer.ts'
 import { isWorthSharing, lastingPayload } from './payload-sharing.ts'
 
@@ -25,15 +24,7 @@ export interface SendingTerms {
 }
 
 /** The connection as seen by `PublishSender`. */
-export interface PacketOutput {
-  /** The client's `address:port`, for display. */
-  readonly remote: string
-  readonly username: string | undefined
-  readonly claimedUsername: string | undefined
-  readonly connectAtMs: number
-  readonly isLimited: boolean
-  readonly unresponsiveMs: number
-  readonly publishGate: PublishGate | undefined
+export interface PacketOutput extends Required<AttachedConnection> {
   readonly pendingRetained: SessionClient['pendingRetained']
   readonly version: ProtocolVersion
   readonly packetBytesMax: number
@@ -52,11 +43,9 @@ export interface PacketOutput {
   sendRelease(packetId: number, reasonCode: number): void
   /** Resumes sending the session's queued messages after the journal's next commit. */
   awaitStore(): void
-  onBackpressureChanged(): void
   /** Records that a QoS 0 message was dropped for this client. */
   noteDropped(detail: string): void
   takeOver(detail: string): void
-  closeWithoutWill(detail: string): void
 }
 
 type SenderServices = Pick<MqttServices, 'timeline' | 'encoder' | 'ownership' | 'stats' | 'windows'>
@@ -68,7 +57,7 @@ export class PublishSender implements SessionClient {
   replayedBytes = 0
   replayedQos2At: number | undefined
   isStalled = false
-  readonly #output: PacketOutput
+  readonly connection: PacketOutput
   readonly #services: SenderServices
   readonly inflightMax: number
   readonly topicAliasMax: number
@@ -79,10 +68,14 @@ export class PublishSender implements SessionClient {
   /** Aliases by topic, assigned in order of first use. */
   #aliases: Map<string, number> | undefined
 
-  constructor({ inflightMax, topicAliasMax }: SendingTerms, output: PacketOutput, services: SenderServices) {
+  constructor(
+    { inflightMax, topicAliasMax }: SendingTerms,
+    connection: PacketOutput,
+    services: SenderServices,
+  ) {
     this.inflightMax = inflightMax
     this.topicAliasMax = topicAliasMax
-    this.#output = output
+    this.connection = connection
     this.#services = services
   }
 
@@ -91,23 +84,7 @@ export class PublishSender implements SessionClient {
   }
 
   get pendingRetained(): SessionClient['pendingRetained'] {
-    return this.#output.pendingRetained
-  }
-
-  get remote(): string {
-    return this.#output.remote
-  }
-
-  get connectAtMs(): number {
-    return this.#output.connectAtMs
-  }
-
-  get username(): string | undefined {
-    return this.#output.username
-  }
-
-  get claimedUsername(): string | undefined {
-    return this.#output.claimedUsername
+    return this.connection.pendingRetained
   }
 
   /** False: QoS 1 is sent before the journal commit, since MQTT allows the out-of-order duplicates that a crash causes [MQTT-4.6.0-6]. */
@@ -115,27 +92,19 @@ export class PublishSender implements SessionClient {
     return false
   }
 
-  get unresponsiveMs(): number {
-    return this.#output.unresponsiveMs
-  }
-
-  get isLimited(): boolean {
-    return this.#output.isLimited
-  }
-
   get unreadBytes(): number {
-    if (this.#output.outputLength === 0) this.#pendingBytes = this.#output.pendingBytes
+    if (this.connection.outputLength === 0) this.#pendingBytes = this.connection.pendingBytes
     return this.#pendingBytes
   }
 
   #isCongested(): boolean {
-    return this.#output.outputLength + this.unreadBytes > limits.clientOutputBytesMax + this.replayedBytes
+    return this.connection.outputLength + this.unreadBytes > limits.clientOutputBytesMax + this.replayedBytes
   }
 
   /** Called when the stream drains. Resamples even if output is buffered: a stale sample would stall queued messages, as no drain may follow. */
   drained(): void {
     this.replayedBytes = 0
-    this.#pendingBytes = this.#output.pendingBytes
+    this.#pendingBytes = this.connection.pendingBytes
   }
 
   /** Called when a suspended node withholds the output. Further QoS 1 and 2 messages wait in the session. */
@@ -144,7 +113,7 @@ export class PublishSender implements SessionClient {
   }
 
   canSendAcknowledged(): boolean {
-    if (!this.#mayAct || this.#output.outputLength === 0)
+    if (!this.#mayAct || this.connection.outputLength === 0)
       this.#mayAct = this.#services.ownership.mayAcknowledge()
     return this.#mayAct && !this.#isCongested()
   }
@@ -152,7 +121,7 @@ export class PublishSender implements SessionClient {
   sendUnacknowledged(publication: Publication, retain: boolean, options: IdentifiedCopy): boolean {
     if (this.#isCongested()) {
       this.#services.stats.droppedSlowConsumer++
-      this.#output.noteDropped('the client reads too slowly: QoS 0 messages are dropped')
+      this.connection.noteDropped('the client reads too slowly: QoS 0 messages are dropped')
       return false
     }
     const { packet } = publication
@@ -161,7 +130,7 @@ export class PublishSender implements SessionClient {
       this.#canSendAsIs(packet, options) &&
       !this.#wouldBufferCopy(publication, packet)
     ) {
-      this.#output.appendRun(packet.bytes, packet.start, packet.end)
+      this.connection.appendRun(packet.bytes, packet.start, packet.end)
       this.#services.stats.payloadBytesSent += packet.end - packet.payloadStart
       return true
     }
@@ -173,41 +142,41 @@ export class PublishSender implements SessionClient {
     const encoded = this.#encode(publication, 0, retain, subscriptionIdentifiers)
     if (encoded === undefined) return this.#dropTooLarge()
     const { bytes } = encoded
-    const at = this.#output.outputLength
-    this.#output.reserve(bytes.length).set(bytes, at)
-    this.#output.written(false)
+    const at = this.connection.outputLength
+    this.connection.reserve(bytes.length).set(bytes, at)
+    this.connection.written(false)
     this.#services.stats.payloadBytesSent += publication.payload.length
     return true
   }
 
   #dropTooLarge(): false {
     this.#services.stats.droppedTooLarge++
-    this.#output.noteDropped('messages larger than the client’s maximum packet size are dropped')
+    this.connection.noteDropped('messages larger than the client’s maximum packet size are dropped')
     return false
   }
 
   sendAcknowledged(message: QueuedMessage, publication: Publication): boolean {
     if (this.#sharesPayload(publication)) return this.#sendWithSharedPayload(message, publication)
     const { qos, retain, subscriptionIdentifiers } = message
-    const { version, packetBytesMax } = this.#output
+    const { version, packetBytesMax } = this.connection
     const { encoder } = this.#services
-    const at = this.#output.outputLength
+    const at = this.connection.outputLength
     let buffer: Buffer
     let packetIdAt: number
     if (this.#isShareable(subscriptionIdentifiers) && encoder.isFirst(publication)) {
       const length = encoder.measure(publication, version, qos)
       if (length > packetBytesMax) return false
-      buffer = this.#output.reserve(length)
+      buffer = this.connection.reserve(length)
       packetIdAt = encoder.write(buffer, at, publication, version, qos, retain, this.#nowFor(publication))
     } else {
       const encoded = this.#encode(publication, qos, retain, subscriptionIdentifiers)
       if (encoded === undefined) return false
-      buffer = this.#output.reserve(encoded.bytes.length)
+      buffer = this.connection.reserve(encoded.bytes.length)
       buffer.set(encoded.bytes, at)
       packetIdAt = at + encoded.packetIdOffset
     }
     patchHeader(buffer, at, packetIdAt, message)
-    this.#output.written(true)
+    this.connection.written(true)
     this.#services.stats.payloadBytesSent += publication.payload.length
     return true
   }
@@ -222,7 +191,7 @@ export class PublishSender implements SessionClient {
   /** Returns the properties if this client is sent them, and they are large enough to be shared with the payload. */
   #largeProperties({ properties }: Publication): Uint8Array | undefined {
     const isLarge = properties !== undefined && properties.length >= limits.sharedPayloadBytesMin
-    return isLarge && this.#output.version === 5 ? properties : undefined
+    return isLarge && this.connection.version === 5 ? properties : undefined
   }
 
   /** True if `appendRun` may copy a shareable payload that has other receivers, and the stream would keep that copy. */
@@ -235,7 +204,7 @@ export class PublishSender implements SessionClient {
   /** Returns false if the packet exceeds the client's maximum packet size. */
   #sendWithSharedPayload(delivery: Delivery, publication: Publication): boolean {
     const { qos, retain, subscriptionIdentifiers } = delivery
-    const { version, packetBytesMax, outputLength: at } = this.#output
+    const { version, packetBytesMax, outputLength: at } = this.connection
     const { encoder, stats } = this.#services
     const { topic, payload } = publication
     const extras = version < 5 ? NO_EXTRAS : this.#extrasFor(topic, subscriptionIdentifiers)
@@ -244,7 +213,7 @@ export class PublishSender implements SessionClient {
     this.#assignAlias(topic, extras)
     const properties = this.#largeProperties(publication)
     const sharedBytes = payload.length + (properties?.length ?? 0)
-    const buffer = this.#output.reserve(length - sharedBytes)
+    const buffer = this.connection.reserve(length - sharedBytes)
     const nowMs = this.#nowFor(publication)
     const packetIdAt = encoder.write(
       buffer,
@@ -258,48 +227,36 @@ export class PublishSender implements SessionClient {
       sharedBytes,
     )
     if (qos > 0) patchHeader(buffer, at, packetIdAt, delivery)
-    if (properties !== undefined) this.#output.sendShared(lastingPayload(publication, properties), qos > 0)
-    if (payload.length > 0) this.#output.sendShared(lastingPayload(publication), qos > 0)
+    if (properties !== undefined) this.connection.sendShared(lastingPayload(publication, properties), qos > 0)
+    if (payload.length > 0) this.connection.sendShared(lastingPayload(publication), qos > 0)
     stats.payloadBytesSent += payload.length
     return true
   }
 
   sendRelease(packetId: number): void {
-    this.#output.sendRelease(packetId, 0)
+    this.connection.sendRelease(packetId, 0)
   }
 
   awaitStore(): void {
-    this.#output.awaitStore()
-  }
-
-  onQueueFull(): void {
-    this.#output.onBackpressureChanged()
+    this.connection.awaitStore()
   }
 
   #canSendAsIs(
     { start, end, isVersion5 }: PlainPacket,
     { subscriptionIdentifiers }: IdentifiedCopy,
   ): boolean {
-    const { version, packetBytesMax } = this.#output
+    const { version, packetBytesMax } = this.connection
     if (isVersion5 !== (version === 5) || end - start > packetBytesMax) return false
     return this.topicAliasMax === 0 && subscriptionIdentifiers.length === 0
   }
 
-  delaysTakeover(): boolean {
-    return this.#output.publishGate?.delaysTakeover() === true
-  }
-
   takeOver(detail: string): void {
-    this.#output.takeOver(detail)
-  }
-
-  closeWithoutWill(detail: string): void {
-    this.#output.closeWithoutWill(detail)
+    this.connection.takeOver(detail)
   }
 
   /** True if the encoded packet can be shared between clients: it has no subscription identifiers, and the client accepts no aliases. */
   #isShareable(subscriptionIdentifiers: readonly number[]): boolean {
-    return this.#output.version < 5 || (subscriptionIdentifiers.length === 0 && this.topicAliasMax === 0)
+    return this.connection.version < 5 || (subscriptionIdentifiers.length === 0 && this.topicAliasMax === 0)
   }
 
   #nowFor({ expiresAtMs }: Publication): number {
@@ -313,7 +270,7 @@ export class PublishSender implements SessionClient {
     retain: boolean,
     subscriptionIdentifiers: readonly number[],
   ): EncodedPublish | undefined {
-    const { version, packetBytesMax } = this.#output
+    const { version, packetBytesMax } = this.connection
     const { encoder } = this.#services
     const nowMs = this.#nowFor(publication)
     if (this.#isShareable(subscriptionIdentifiers)) {

@@ -91,7 +91,8 @@ export class SessionEstablisher {
     if (user !== undefined && !this.#checkBinding(request, user)) return
     const earlier = (this.#claims.get(clientId) ?? this.#components.pending.requestOf(clientId))?.connection
     if (earlier?.state === 'claiming' && earlier.hasBufferedPublish) return this.#defer(request)
-    if (this.#held.get(clientId)?.client?.delaysTakeover?.() === true) return this.#retryTakeover(request)
+    if (this.#held.get(clientId)?.client?.connection.publishGate?.delaysTakeover() === true)
+      return this.#retryTakeover(request)
     this.#held.cancelConnect(clientId)
     if (this.#claims.has(clientId)) {
       const rival = this.#claims.get(clientId)

@@ -217,7 +217,7 @@ export class SessionDepartures implements DepartingSessions {
     const session = this.#components.held.get(clientId)
     if (session === undefined) return true
     if ((session.departure?.to ?? to) !== to || compareTokens(session.token, token) > 0) return false
-    return session.client?.delaysTakeover?.() !== true
+    return session.client?.connection.publishGate?.delaysTakeover() !== true
   }
 
   isLeaving(clientId: ClientId, token: FencingToken): boolean {

@@ -138,7 +138,8 @@ export class HeldSessions implements SessionHolder {
 
   /** `claiming` is the client's connection that waits for a claim, if any. */
   hasNewerConnection(clientId: ClientId, connectAtMs: number, claiming?: ConnectAttempt): boolean {
-    const attached = this.loaded.get(clientId)?.client ?? this.#pending.requestOf(clientId)?.connection
+    const attached =
+      this.loaded.get(clientId)?.client?.connection ?? this.#pending.requestOf(clientId)?.connection
     const current = claiming?.isAbandoned === false ? claiming : attached
     return (current?.connectAtMs ?? -Infinity) - connectAtMs > CONCURRENT_CONNECT_MS
   }
@@ -349,7 +350,9 @@ export class HeldSessions implements SessionHolder {
     const session = this.get(clientId) ?? this.#wills.unsettledSession(clientId)
     if (session?.will === undefined) return
     this.#wills.report(session, isConfirmed ? 'published-elsewhere' : 'lost')
-    session.client?.closeWithoutWill('its will was published while this node was considered dead')
+    session.client?.connection.closeWithoutWill?.(
+      'its will was published while this node was considered dead',
+    )
   }
 
   whenWillSettled(clientId: ClientId, action: () => void): void {

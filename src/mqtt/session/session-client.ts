@@ -6,21 +6,32 @@ import type { LiveTopics } from '../retained/live-topics.ts'
 
 export type IdentifiedCopy = Pick<LocalMatch, 'subscriptionIdentifiers'>
 
-/** The client's end of a session, while it is connected. */
-export interface SessionClient {
-  /** The remote address, for display. */
+/** The connection behind a `SessionClient`. A durable queue's dispatcher has only a `remote`. */
+export interface AttachedConnection {
+  /** The client's `address:port`, for display. */
   readonly remote: string
   /** The authenticated user, if any. */
-  readonly username: string | undefined
+  readonly username?: string | undefined
   /** The unverified user name from CONNECT, for display. */
   readonly claimedUsername?: string | undefined
   /** When the CONNECT arrived, by `Clock.now`. */
   readonly connectAtMs?: number
-  readonly topicAliasMax?: number
   /** True if the client has recently exceeded its publish rate limit. */
-  readonly isLimited: boolean
+  readonly isLimited?: boolean
   /** How long the client has had deliveries without acknowledging any, rounded up to a second. */
   readonly unresponsiveMs?: number
+  /** A takeover is retried, for a limited time, while a PUBLISH waits at this gate (PROTOCOL 1.13). */
+  readonly publishGate?: { delaysTakeover(): boolean } | undefined
+  /** Called when the session begins to hold its publishers, which then depend on the client's acknowledgements. */
+  onBackpressureChanged?(): void
+  /** Closes the connection without a will, because the will has already been published. */
+  closeWithoutWill?(detail: string): void
+}
+
+/** The client's end of a session, while it is connected. */
+export interface SessionClient {
+  readonly connection: AttachedConnection
+  readonly topicAliasMax?: number
   /** Maximum number of QoS ≥ 1 messages in flight. For a connection, see `InflightWindows`. */
   readonly inflightMax: number
   /** Bytes of output that have not reached the operating system. */
@@ -66,14 +77,8 @@ export interface SessionClient {
   sendRelease(packetId: number): void
   /** Calls `Session.pump` after the journal's next commit. */
   awaitStore(): void
-  /** Called when the session begins to hold its publishers, which then depend on the client's acknowledgements. */
-  onQueueFull?(): void
-  /** Returns true, for a limited time, if a takeover should be retried because a PUBLISH waits at the connection's gate (PROTOCOL 1.13). */
-  delaysTakeover?(): boolean
   /** Closes the connection with 0x8E Session taken over, because another connection or node has taken over the session [MQTT-3.1.4-3]. */
   takeOver(detail: string): void
-  /** Closes the connection without a will, because the will has already been published. */
-  closeWithoutWill(detail: string): void
 }
 
 /** The messages from durable queues that a client holds. They use the session's packet identifiers, but are not in its queue. */

@@ -33,7 +33,7 @@ const HOLD_FILTER_LEVELS_MAX = 8
 /** The part of a session that backpressure needs. */
 export interface Subscriber {
   readonly clientId: ClientId
-  readonly client: Pick<SessionClient, 'remote' | 'username' | 'onQueueFull' | 'unresponsiveMs'> | undefined
+  readonly client: Pick<SessionClient, 'connection'> | undefined
   readonly queuedCount: number
   readonly subscriptions: Iterable<readonly [string, LocalSubscription]> & { readonly addedAtMs: number }
   /** False for a durable queue, whose consumers may be offline for days. */
@@ -122,7 +122,7 @@ export class SlowSubscribers implements BackPressure {
     if (backlog.timer === undefined) {
       backlog.sinceMs = clock.now()
       backlog.timer = clock.schedule(backlog.leftMs, () => this.#releasePublishers(backlog, 0))
-      subscriber.client.onQueueFull?.()
+      subscriber.client.connection.onBackpressureChanged?.()
     }
     // Reset after this turn. Otherwise a message without a publisher, such as a will, could get a publisher held in a later turn.
     if (this.#reached.length === 0) clock.defer(() => (this.#reached = []))
@@ -163,7 +163,7 @@ export class SlowSubscribers implements BackPressure {
       )
       return
     }
-    const { remote, username } = client
+    const { remote, username } = client.connection
     logger.warn(
       'a subscriber is too slow: backpressure on its publishers has timed out, and its messages are dropped until it catches up; narrow its subscriptions, use a shared subscription with several clients, or raise queues.sessionBytesMax',
       {
@@ -199,7 +199,7 @@ export class SlowSubscribers implements BackPressure {
 
   /** Ends the backpressure of a session that has reached its limit, if its client has acknowledged nothing for the whole timeout. */
   timeOutIfStopped(subscriber: Subscriber): void {
-    const hasStopped = (subscriber.client?.unresponsiveMs ?? 0) > BACKPRESSURE_TIMEOUT_MS
+    const hasStopped = (subscriber.client?.connection.unresponsiveMs ?? 0) > BACKPRESSURE_TIMEOUT_MS
     if (hasStopped && this.#backlogs.has(subscriber)) this.timeOut(subscriber)
   }
 

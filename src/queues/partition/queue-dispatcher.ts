@@ -51,9 +51,7 @@ interface DispatcherPorts extends ReadersPorts {
 }
 
 export class QueueDispatcher implements SessionClient {
-  readonly remote = 'queue'
-  readonly username = undefined
-  readonly isLimited = false
+  readonly connection = { remote: 'queue' }
   readonly inflightMax = IN_FLIGHT_MAX
   readonly monitor: PartitionMonitor
   readonly session: QueueSession
@@ -268,10 +266,6 @@ export class QueueDispatcher implements SessionClient {
   takeOver(): void {
     this.close()
     this.#ports.onLost()
-  }
-
-  closeWithoutWill(): void {
-    throw new Error('a queue has no will')
   }
 
   close(): void {
