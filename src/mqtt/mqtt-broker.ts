@@ -1,12 +1,9 @@
 /** Assembles the MQTT layer of a node: the services that connections share, and the events that affect all of them. */
 import { ConnectionEndLog } from '../../core/logging/connection-end-log.ts'
 import { GrapevineError } from '../../core/errors.ts'
-import { ThrottledLog } from '../../core/logging/throttled-log.ts'
-import { limits } from '../../core/limits.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { AccessPolicy } from '../../core/ports/access-policy.ts'
 import type { RetainedIndex, RetainedJournal, RetainedPayloads } from '../../core/ports/retained.ts'
-import { printable } from '../../core/logging/printable.ts'
 import type { StoredSession } from '../../core/ports/storage/session-journal.ts'
 import type { MessageId } from '../../core/publication.ts'
 import { BufferPool } from './connection/buffer-pool.ts'
@@ -32,6 +29,7 @@ import { SysTopics } from './sys-topics.ts'
 import { PublishDecoder } from './wire/publish-decoder.ts'
 import { PublishEncoder } from './wire/publish-encoder.ts'
 import { PublishIngress } from './publish-ingress.ts'
+import { ClientWarning } from './client-warning.ts'
 
 /** The MQTT layer's dependencies on the rest of the node. */
 export interface MqttPorts extends NodeServices, Pick<ConnectionServices, 'queues' | 'links'> {
@@ -119,22 +117,16 @@ export class MqttBroker {
       decoder: new PublishDecoder(options.topicLevelsMax),
       encoder: new PublishEncoder(),
       refused: new RefusedRequests(ports.clock, ports.logger, ports.events),
-      overRateLimit: new ThrottledLog(ports.clock, (clientId, count) => {
-        ports.logger.warn(
-          'clients exceed the rate limit (limits.publishesPerSecond or limits.publishBytesPerSecond); they are throttled or refused according to limits.publishExcess',
-          { event: 'client.rate-limited', clientId: printable(clientId, limits.loggedNameLengthMax), count },
-        )
-      }),
-      overQuota: new ThrottledLog(ports.clock, (clientId, count) => {
-        ports.logger.warn(
-          'subscriptions were refused: a session reached sessions.subscriptionsMax or sessions.wildcardLevelsMax, or its tenant reached its share of the wildcard filters and shared subscriptions of this node',
-          {
-            event: 'client.subscription-limit',
-            clientId: printable(clientId, limits.loggedNameLengthMax),
-            count,
-          },
-        )
-      }),
+      overRateLimit: new ClientWarning(
+        ports,
+        'clients exceed the rate limit (limits.publishesPerSecond or limits.publishBytesPerSecond); they are throttled or refused according to limits.publishExcess',
+        { event: 'client.rate-limited' },
+      ),
+      overQuota: new ClientWarning(
+        ports,
+        'subscriptions were refused: a session reached sessions.subscriptionsMax or sessions.wildcardLevelsMax, or its tenant reached its share of the wildcard filters and shared subscriptions of this node',
+        { event: 'client.subscription-limit' },
+      ),
     })
     const late = { index: ports.index, clock: ports.clock, retained: this.retained, repeats: this.repeats }
     this.retained.unroutedListeners.add(entry => {

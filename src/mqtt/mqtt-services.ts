@@ -1,5 +1,4 @@
 import type { ConnectionEndLog } from '../../core/logging/connection-end-log.ts'
-import type { ThrottledLog } from '../../core/logging/throttled-log.ts'
 import type { BanCandidate } from '../../core/ports/operator/bans.ts'
 import type { ClientEvents } from '../../core/ports/operator/client-events.ts'
 import type { Clock } from '../../core/ports/clock.ts'
@@ -31,6 +30,7 @@ import type { InflightWindows } from './session/inflight-windows.ts'
 import type { OverlappingSubscriptions } from './session/overlapping-subscriptions.ts'
 import type { RepeatPort } from './retained/repeat-port.ts'
 import type { MqttStats } from './mqtt-stats.ts'
+import type { ClientWarning } from './client-warning.ts'
 
 /** Holds the current access policy. Changed only by `MqttBroker.setAccess`, which rechecks every client. */
 export interface CurrentAccess {
@@ -93,7 +93,7 @@ export interface MqttServices extends NodeServices {
   readonly queues?:
     { subscriptionsChanged(clientId: ClientId): void; disown(clientId: ClientId): boolean } | undefined
   /** Throttled log of the clients that hit their subscription quota. */
-  readonly overQuota: Pick<ThrottledLog, 'note'>
+  readonly overQuota: ClientWarning
   /** Throttled log of the clients that exceed their publish rate limit. */
-  readonly overRateLimit: Pick<ThrottledLog, 'note'>
+  readonly overRateLimit: ClientWarning
 }

@@ -24,10 +24,11 @@ import { refusals, type Refusal } from './publish-refusals.ts'
 import { reason } from './reason-codes.ts'
 import { isObsolete, stampTimeOf } from './retained/late-wills.ts'
 import { SpaceAdmission, type AdmissionServices } from './space-admission.ts'
-import { DelayedPublishLog } from './unsupported-prefixes.ts'
+import { unsupportedFeatureOf } from './unsupported-prefixes.ts'
 import { packetType } from './wire/packet-types.ts'
 import { property, walkProperties } from './wire/properties.ts'
 import { PublishEncoder } from './wire/publish-encoder.ts'
+import { ClientWarning } from './client-warning.ts'
 
 export interface QueueTopics {
   /** Handles a message to an acknowledgement topic, or refuses one to a connector's queue. Returns undefined for other messages. */
@@ -51,7 +52,7 @@ export class PublishIngress {
   isPaused = false
   readonly #services: IngressServices
   readonly #space: SpaceAdmission
-  readonly #undelayedLog: DelayedPublishLog
+  readonly #undelayedLog: ClientWarning
   /** Undefined while the cluster has no delay connector, and `$delayed/` is an ordinary prefix. */
   #delayed: DelayedIngress | undefined
   readonly #encoder = new PublishEncoder()
@@ -61,7 +62,11 @@ export class PublishIngress {
   constructor(services: IngressServices) {
     this.#services = services
     this.#space = new SpaceAdmission(services)
-    this.#undelayedLog = new DelayedPublishLog(services.clock, services.logger)
+    this.#undelayedLog = new ClientWarning(
+      services,
+      'delayed publishing is not enabled: the message is published at once, with $delayed/ in its topic, so subscribers of the target topic do not receive it; create a connector of type delay',
+      { event: 'client.delayed-publish-unsupported' },
+    )
   }
 
   setDelayConnector(name: string | undefined): void {
@@ -263,7 +268,8 @@ export class PublishIngress {
     if (message.retain || message.topic.charCodeAt(0) === DOLLAR) {
       const outcome = this.#screen(origin, message, slot)
       if (outcome !== undefined) return outcome === 'handled' ? undefined : outcome
-      this.#undelayedLog.note(message.topic, message.publisher)
+      if (unsupportedFeatureOf(message.topic) === 'delayed')
+        this.#undelayedLog.note(message.publisher, message.topic)
       this.#retainAndRoute(origin, message, slot)
     } else this.#route(origin, message, slot)
     return undefined

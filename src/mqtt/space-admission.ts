@@ -2,8 +2,6 @@
  * Decides which new messages a node refuses while it or a peer is low on disk or memory (PROTOCOL 1.7). The decision precedes routing, so
  * a refused message reaches no subscriber, and an admitted one is stored for all of them.
  */
-import { limits } from '../../core/limits.ts'
-import { printable } from '../../core/logging/printable.ts'
 import { ThrottledLog } from '../../core/logging/throttled-log.ts'
 import type { LogFields } from '../../core/ports/logger.ts'
 import type { Publication } from '../../core/publication.ts'
@@ -11,6 +9,7 @@ import { topicAckOf } from '../../core/queues/queue-names.ts'
 import type { MqttServices } from './mqtt-services.ts'
 import type { PublishOrigin } from './publish-origin.ts'
 import type { RetainedMessages } from './retained/retained-messages.ts'
+import { loggedName } from './client-warning.ts'
 
 export interface AdmissionServices extends Pick<
   MqttServices,
@@ -31,7 +30,7 @@ export class SpaceAdmission {
       logger.warn(`refusing messages that this node would have to store: ${room.shortage ?? ''}`, {
         event: 'session.no-space',
         ...this.#offlineSubscriberOf(topic),
-        topic: printable(topic, limits.loggedNameLengthMax),
+        topic: loggedName(topic),
         count,
       }),
     )
@@ -66,7 +65,7 @@ export class SpaceAdmission {
     const session = matches.find(({ qos, subscriber }) => qos > 0 && !subscriber.isConnected)?.subscriber
     return (
       session && {
-        clientId: printable(session.clientId, limits.loggedNameLengthMax),
+        clientId: loggedName(session.clientId),
         queued: session.queuedCount,
       }
     )

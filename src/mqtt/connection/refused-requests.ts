@@ -1,12 +1,11 @@
 import { LogBudget } from '../../../core/logging/log-budget.ts'
-import { limits } from '../../../core/limits.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { LogEvent, Logger } from '../../../core/ports/logger.ts'
 import type { ClientEvents } from '../../../core/ports/operator/client-events.ts'
-import { printable } from '../../../core/logging/printable.ts'
 import { isQueueFilter } from '../../../core/queues/queue-names.ts'
 import { reason } from '../reason-codes.ts'
 import type { ClientIdentity } from './connection-roles.ts'
+import { loggedName } from '../client-warning.ts'
 
 type Requester = Pick<ClientIdentity, 'clientId' | 'username' | 'remote'>
 
@@ -108,10 +107,7 @@ export class RefusedRequests {
       return
     }
     const names = { clientId, ...(user !== undefined && { user }), remote, ...what }
-    const fields = Object.entries(names).map(([name, text]) => [
-      name,
-      printable(text, limits.loggedNameLengthMax),
-    ])
+    const fields = Object.entries(names).map(([name, text]) => [name, loggedName(text)])
     this.#logger.warn(message, { event, ...(Object.fromEntries(fields) as Record<string, string>) })
   }
 }

@@ -1,8 +1,5 @@
 /** The part of `PublishIngress` that handles `$delayed/N/TOPIC`. It exists only while the cluster has a delay connector. */
 import { fullTopic, localTopic, tenantOfTopic } from '../../../core/directory/tenant-names.ts'
-import { limits } from '../../../core/limits.ts'
-import { printable } from '../../../core/logging/printable.ts'
-import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
 import { isPublication, type HookVerdict, type PublishHook } from '../../../core/ports/publish-hook.ts'
 import type { RuleOutput } from '../../../core/ports/rules.ts'
 import type { Publication } from '../../../core/publication.ts'
@@ -12,6 +9,7 @@ import type { MqttServices } from '../mqtt-services.ts'
 import type { PublishOrigin } from '../publish-origin.ts'
 import { refusals, type Refusal } from '../publish-refusals.ts'
 import { wrap } from './envelope.ts'
+import { ClientWarning } from '../client-warning.ts'
 
 /** EMQX's limit, about 49 days. A larger number is a Unix time. */
 const DELAY_SECONDS_MAX = 4_294_967
@@ -33,8 +31,7 @@ export class DelayedIngress {
   readonly #services: DelayServices
   readonly #envelopeTopic: string
   /** One for each reason, so that a frequent one does not hide the others. */
-  readonly #logs = new Map<Refusal, ThrottledLog>()
-  #latestClientId = ''
+  readonly #logs = new Map<Refusal, ClientWarning>()
 
   constructor(connector: string, services: DelayServices) {
     this.connector = connector
@@ -86,24 +83,12 @@ export class DelayedIngress {
 
   /** Logs the refusal, and returns it. */
   refuse({ clientId = '' }: PublishOrigin, topic: string, refusal: Refusal): Refusal {
-    const log = this.#logs.get(refusal) ?? this.#newLog(refusal)
-    this.#latestClientId = clientId
-    log.note(topic)
-    return refusal
-  }
-
-  #newLog(refusal: Refusal): ThrottledLog {
-    const { clock, logger } = this.#services
-    const log = new ThrottledLog(clock, (topic, count) =>
-      logger.warn(`a delayed message was refused: ${refusal.detail}`, {
-        event: 'delay.refused',
-        clientId: printable(this.#latestClientId, limits.loggedNameLengthMax),
-        topic: printable(topic, limits.loggedNameLengthMax),
-        count,
-      }),
-    )
+    const message = `a delayed message was refused: ${refusal.detail}`
+    const log =
+      this.#logs.get(refusal) ?? new ClientWarning(this.#services, message, { event: 'delay.refused' })
     this.#logs.set(refusal, log)
-    return log
+    log.note(clientId, topic)
+    return refusal
   }
 }
 

@@ -1,6 +1,4 @@
 /** Decides whether there is space for a retained message, and reports those for which there is none. */
-import { limits } from '../../../core/limits.ts'
-import { printable } from '../../../core/logging/printable.ts'
 import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
 import type { RetainedEntry, RetainedIndex } from '../../../core/ports/retained.ts'
 import type { RetainedSharing } from '../../../core/ports/retained-sharing.ts'
@@ -15,6 +13,7 @@ import { isTombstone } from '../../../core/retained/retained-entry.ts'
 import { TenantCounter } from '../../../core/directory/tenant-counter.ts'
 import { tenantOfTopic } from '../../../core/directory/tenant-names.ts'
 import type { MqttServices } from '../mqtt-services.ts'
+import { loggedName } from '../client-warning.ts'
 
 export type LimitServices = Pick<MqttServices, 'clock' | 'room' | 'stats' | 'options' | 'logger'> &
   Partial<Pick<MqttServices, 'access'>>
@@ -55,7 +54,7 @@ export class RetainedLimits implements LimitUsage {
     this.#log = new ThrottledLog(services.clock, (topic, count) =>
       services.logger.warn(
         'retained messages were not stored: this node is at retained.messagesMax or retained.bytesMax, or short of memory or disk, or a tenant is at its retainedMax or its share of these limits; raise the limit or delete retained messages',
-        { event: 'retained.limit-reached', topic: printable(topic, limits.loggedNameLengthMax), count },
+        { event: 'retained.limit-reached', topic: loggedName(topic), count },
       ),
     )
   }

@@ -4,8 +4,6 @@
  * A queued message lists the identifiers of its copies. The stored and migrated formats cannot express a copy without an identifier, so
  * a repeated identifier stands for it.
  */
-import { limits } from '../../../core/limits.ts'
-import { printable } from '../../../core/logging/printable.ts'
 import { mergeSubscriptions, subscriptionsIn } from '../../../core/merged-match.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import type { LocalMatch, LocalSubscription } from '../../../core/ports/routing.ts'
@@ -14,6 +12,7 @@ import type { QoS } from '../../../core/qos.ts'
 import { topicMatches } from '../../../core/topic.ts'
 import type { MqttOptions } from '../mqtt-options.ts'
 import type { QueuedMessage } from './delivery-queue.ts'
+import { loggedName } from '../client-warning.ts'
 
 const NO_IDENTIFIER = 0
 
@@ -92,7 +91,7 @@ export class OverlappingSubscriptions {
     this.#hasLoggedHint = true
     this.#logger.info(
       'a message matched several subscriptions of one client, and was sent once with all their identifiers; if the client ignores such messages, as Node-RED does, set mqtt.overlappingSubscriptions to separate',
-      { event: 'client.identifiers-merged', clientId: printable(clientId, limits.loggedNameLengthMax) },
+      { event: 'client.identifiers-merged', clientId: loggedName(clientId) },
     )
   }
 }

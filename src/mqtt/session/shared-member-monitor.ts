@@ -5,8 +5,6 @@
  * Time without progress is counted in checks, so that a pause or suspension of this node does not count against its clients.
  */
 import { limits } from '../../../core/limits.ts'
-import { printable } from '../../../core/logging/printable.ts'
-import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { HeldSessions } from './held-sessions.ts'
@@ -14,6 +12,7 @@ import type { OrphanedMessages } from './orphaned-messages.ts'
 import type { SessionClient } from './session-client.ts'
 import type { Session } from './session.ts'
 import { SharedBacklogs } from './shared-backlogs.ts'
+import { ClientWarning } from '../client-warning.ts'
 
 const CHECK_INTERVAL_MS = 500
 /** Finding a backlog reads the whole queue, so a long queue is searched less often. */
@@ -40,29 +39,23 @@ export class SharedMemberMonitor {
   readonly #members = new Map<Session, MemberState>()
   /** The stall timeouts under a keyed strategy. Unlike a `MemberState`, they outlast an empty queue. */
   readonly #keyedStallMs = new WeakMap<Session, number>()
-  readonly #stallLog: ThrottledLog
+  readonly #stallLog: ClientWarning
   readonly #timer: Timer
   /** Time since the node began to serve or resumed. Before that, a disconnected member had no chance to return. */
   #servingMs = 0
 
   /** `mayAct` must be false while the node is suspended or stopped, and while its stored sessions may be stale. */
   constructor(services: MqttServices, held: HeldSessions, orphans: OrphanedMessages, mayAct: () => boolean) {
-    const { clock, logger } = services
     this.#services = services
     this.#held = held
     this.#mayAct = mayAct
     this.#backlogs = new SharedBacklogs(services, orphans, mayAct)
-    this.#stallLog = new ThrottledLog(clock, (clientId, count) =>
-      logger.warn(
-        'a member of a shared subscription has stopped acknowledging or reading; other members get its messages until it recovers',
-        {
-          event: 'client.stalled',
-          clientId: printable(clientId, limits.loggedNameLengthMax),
-          count,
-        },
-      ),
+    this.#stallLog = new ClientWarning(
+      services,
+      'a member of a shared subscription has stopped acknowledging or reading; other members get its messages until it recovers',
+      { event: 'client.stalled' },
     )
-    this.#timer = clock.repeat(CHECK_INTERVAL_MS, () => this.#checkAll())
+    this.#timer = services.clock.repeat(CHECK_INTERVAL_MS, () => this.#checkAll())
   }
 
   stop(): void {

@@ -18,10 +18,10 @@ import type {
   LocalSubscription,
 } from '../../../core/ports/routing.ts'
 import { limits } from '../../../core/limits.ts'
-import { printable } from '../../../core/logging/printable.ts'
 import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
 import type { ClientId } from '../../../core/ids.ts'
 import type { SessionClient } from './session-client.ts'
+import { loggedName } from '../client-warning.ts'
 
 /** Total time for which one slow subscriber may pause publishers. It starts afresh once the subscriber has caught up. */
 export const BACKPRESSURE_TIMEOUT_MS = 10_000
@@ -145,7 +145,7 @@ export class SlowSubscribers implements BackPressure {
       clientId: subscriber.clientId,
       detail: `${queued} messages are queued; messages are dropped until the client catches up`,
     })
-    const clientId = named(subscriber.clientId)
+    const clientId = loggedName(subscriber.clientId)
     const nowMs = this.#components.clock.now()
     if (nowMs - this.#namedSinceMs >= 60_000) {
       this.#namedSinceMs = nowMs
@@ -169,7 +169,7 @@ export class SlowSubscribers implements BackPressure {
       {
         event: 'client.too-slow',
         clientId,
-        ...(username !== undefined && { username: named(username) }),
+        ...(username !== undefined && { username: loggedName(username) }),
         remote,
         queued,
       },
@@ -264,8 +264,4 @@ function cover(filters: readonly string[]): HoldFilters {
 function cutTo(depth: number, filter: string): string {
   const levels = filter.split('/', depth + 1)
   return levels.length > depth ? levels.with(depth, '#').join('/') : filter
-}
-
-function named(clientText: string): string {
-  return printable(clientText, limits.loggedNameLengthMax)
 }

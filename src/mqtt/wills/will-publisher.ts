@@ -1,7 +1,5 @@
 /** Publishes a will under the id that it got at CONNECT, by which nodes and sessions drop a repeat. */
 import { timeOfWallMs } from '../../../core/hybrid-clock.ts'
-import { limits } from '../../../core/limits.ts'
-import { printable } from '../../../core/logging/printable.ts'
 import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
 import type { WillRecord } from '../../../core/ports/storage/session-journal.ts'
 import type { Publication } from '../../../core/publication.ts'
@@ -13,6 +11,7 @@ import { isObsolete } from '../retained/late-wills.ts'
 import type { RetainedMessages } from '../retained/retained-messages.ts'
 import { SessionRights } from '../session/session-rights.ts'
 import type { Will } from './will.ts'
+import { loggedName } from '../client-warning.ts'
 
 /** A will has no publisher that a slow subscriber could pause. */
 const IGNORED = { hold: () => undefined, releaseHold: () => undefined }
@@ -50,7 +49,7 @@ export class WillPublisher {
     const origin = { source: sources.will, clientId, username, rights, late, backpressure: IGNORED }
     await publications.publishAndWait(message, origin, refusal => {
       if (refusal === undefined) stats.willsPublished++
-      else this.#refused.note(`${printable(clientId, limits.loggedNameLengthMax)}: ${refusal.detail}`)
+      else this.#refused.note(`${loggedName(clientId)}: ${refusal.detail}`)
     })
   }
 
