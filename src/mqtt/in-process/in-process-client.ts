@@ -3,7 +3,7 @@
  *
  * Its packets take the same path as a network client's, so validation, lease checks, backpressure and acknowledgement guarantees all
  * apply. The broker trusts it: authentication, ACLs, the ban check at CONNECT and the rate and connection limits in `ClientLimits` do not
- * apply. One instance is one connection with a clean session; it never reconnects or retransmits.
+ * apply. One instance is one subscription on a clean session; it never reconnects or retransmits.
  */
 import { parser, type IPublishPacket, type Packet, generate } from 'mqtt-packet'
 import type { GrapevineError } from '../../../core/errors.ts'
@@ -18,7 +18,6 @@ import { MemoryStream } from './memory-stream.ts'
 import { receivedMessage, type ReceivedMessage } from './messages.ts'
 import { nodeUnavailable } from './ordered-publisher.ts'
 
-const PACKET_ID_MAX = 0xffff
 const VERSION_5 = { protocolVersion: 5 }
 
 export interface InProcessPorts {
@@ -30,31 +29,24 @@ export interface InProcessPorts {
 
 export interface InProcessListener {
   /** At QoS 1 and 2, the message occupies the in-flight window until `acknowledge` is called with a PUBACK reason code. */
-  onMessage?(message: ReceivedMessage, acknowledge: (reasonCode: number) => void): void
+  onMessage(message: ReceivedMessage, acknowledge: (reasonCode: number) => void): void
   /** Called once when the connection is refused or lost; not called after `close`. */
   onLost?(error: GrapevineError): void
 }
 
-/** The pending response to a request; it resolves with the broker's reason code. */
-type Response = PromiseWithResolvers<number>
-
 export class InProcessClient {
   readonly clientId: ClientId
-  /** Resolves on a successful CONNACK. Rejects with NODE_UNAVAILABLE if the connection is refused or ends first. */
-  readonly connected: Promise<void>
   readonly #stream: MemoryStream
   readonly #listener: InProcessListener
+  /** Resolves on a successful CONNACK. Rejects with NODE_UNAVAILABLE if the connection is refused or ends first. */
   readonly #connack = Promise.withResolvers<void>()
   readonly #closed = Promise.withResolvers<void>()
-  /** Requests that await a response, by packet identifier. */
-  readonly #inflight = new Map<number, Response>()
-  #lastPacketId = 0
+  #suback: PromiseWithResolvers<number> | undefined
   #error: GrapevineError | undefined
 
-  constructor(ports: InProcessPorts, listener: InProcessListener = {}) {
+  constructor(ports: InProcessPorts, listener: InProcessListener) {
     this.clientId = inProcessId(ports.random)
-    this.connected = this.#connack.promise
-    this.connected.catch(() => undefined) // `subscribe` reports the failure too
+    this.#connack.promise.catch(() => undefined) // `subscribe` reports the failure too
     this.#listener = listener
     const [own, brokers] = MemoryStream.pair(ports.clock)
     this.#stream = own
@@ -76,17 +68,13 @@ export class InProcessClient {
     return this.#error !== undefined
   }
 
-  /** Resolves with the reason code of SUBACK. A malformed filter closes the connection. */
+  /** Call at most once. Resolves with the reason code of SUBACK. A malformed filter closes the connection. */
   async subscribe(filter: string, qos: QoS): Promise<number> {
-    await this.connected
+    await this.#connack.promise
     if (this.#error !== undefined) throw this.#error
-    const response = Promise.withResolvers<number>()
-    this.#send({
-      cmd: 'subscribe',
-      messageId: this.#track(response),
-      subscriptions: [{ topic: filter, qos }],
-    })
-    return response.promise
+    this.#suback = Promise.withResolvers()
+    this.#send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: filter, qos }] })
+    return this.#suback.promise
   }
 
   /** Stops reading from the broker. Messages that have already been read still arrive. */
@@ -98,7 +86,7 @@ export class InProcessClient {
     this.#stream.resume()
   }
 
-  /** Disconnects and rejects the pending requests with `detail`. */
+  /** Disconnects and rejects a pending `subscribe` with `detail`. */
   close(detail: string): Promise<void> {
     this.#send({ cmd: 'disconnect', reasonCode: reason.normalDisconnection })
     this.#fail(detail)
@@ -117,7 +105,7 @@ export class InProcessClient {
       case 'pubrel':
         return this.#send({ cmd: 'pubcomp', messageId })
       case 'suback':
-        return this.#settle(messageId, packet.granted[0] as number)
+        return this.#suback?.resolve(packet.granted[0] as number)
       case 'disconnect':
         return this.#lose(packet.properties?.reasonString)
     }
@@ -125,22 +113,9 @@ export class InProcessClient {
 
   #onPublish(packet: IPublishPacket): void {
     const { qos, messageId = 0 } = packet
-    this.#listener.onMessage?.(receivedMessage(packet), reasonCode => {
+    this.#listener.onMessage(receivedMessage(packet), reasonCode => {
       if (qos > 0) this.#send({ cmd: qos === 1 ? 'puback' : 'pubrec', messageId, reasonCode })
     })
-  }
-
-  /** Registers the request under a free packet identifier, which it returns. */
-  #track(response: Response): number {
-    do this.#lastPacketId = (this.#lastPacketId % PACKET_ID_MAX) + 1
-    while (this.#inflight.has(this.#lastPacketId))
-    this.#inflight.set(this.#lastPacketId, response)
-    return this.#lastPacketId
-  }
-
-  #settle(packetId: number, reasonCode: number): void {
-    this.#inflight.get(packetId)?.resolve(reasonCode)
-    this.#inflight.delete(packetId)
   }
 
   #send(packet: Packet): void {
@@ -158,8 +133,7 @@ export class InProcessClient {
     const error = (this.#error ??= nodeUnavailable(detail))
     this.#stream.end()
     this.#connack.reject(error)
-    for (const response of this.#inflight.values()) response.reject(error)
-    this.#inflight.clear()
+    this.#suback?.reject(error)
     return error
   }
 }
