@@ -118,7 +118,7 @@ function encodeAcceptance(
 }
 
 /** `full` means that this node lacks the disk or memory for a new session. */
-export type ConnectRefusal = ClaimRefusal | 'full' | 'tenant-full'
+type ConnectRefusal = ClaimRefusal | 'full' | 'tenant-full'
 
 const EXPLANATIONS: Readonly<Record<ConnectRefusal, string>> = {
   suspended: 'the node is suspended',
@@ -132,20 +132,12 @@ const EXPLANATIONS: Readonly<Record<ConnectRefusal, string>> = {
   full: 'this node lacks the disk space or memory for new sessions',
 }
 
-/** Returns the CONNACK, reason code and explanation for a refused CONNECT. */
-export function refusalOf(
-  request: ConnectRequest,
-  refusal: ConnectRefusal,
-): {
-  readonly connack: Uint8Array
-  readonly code: number
-  readonly detail: string
-  readonly isTemporary: boolean
-} {
+export function refuseConnect(request: ConnectRequest, refusal: ConnectRefusal): void {
   const isQuota = refusal === 'quota' || refusal === 'full' || refusal === 'tenant-full'
   const retryCode = isQuota ? reason.quotaExceeded : reason.serverUnavailable
   const code = refusal === 'bound' ? reason.clientIdentifierNotValid : retryCode
   const detail = EXPLANATIONS[refusal]
   const isTemporary = refusal !== 'bound' && refusal !== 'tenant-full'
-  return { connack: encodeRefusal(request, code, detail), code, detail, isTemporary }
+  request.connection.services.stats.connectsRefused++
+  request.connection.refuse(encodeRefusal(request, code, detail), code, detail, { isTemporary })
 }

@@ -278,7 +278,7 @@ export class PublishSender implements SessionClient {
       return encoded.bytes.length > packetBytesMax ? undefined : encoded
     }
     const extras = this.#extrasFor(publication.topic, subscriptionIdentifiers)
-    const encoded = encoder.encodeWith(extras, publication, qos, retain, nowMs)
+    const encoded = encoder.encodeUncached(publication, 5, qos, retain, nowMs, extras)
     if (encoded.bytes.length > packetBytesMax) return undefined
     this.#assignAlias(publication.topic, extras)
     return encoded

@@ -13,13 +13,7 @@ import { NEVER_EXPIRES } from '../../../core/limits.ts'
 import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../../core/ids.ts'
 import { queueNameOf } from '../../../core/queues/queue-names.ts'
 import type { ClaimAnswer, ClaimRequest } from '../../../core/ports/session-ownership.ts'
-import {
-  ConnackEncoder,
-  refusalOf,
-  type ConnectClaims,
-  type ConnectRefusal,
-  type ConnectRequest,
-} from './connect-request.ts'
+import { ConnackEncoder, refuseConnect, type ConnectClaims, type ConnectRequest } from './connect-request.ts'
 import type { ConnectionServices } from './connection-services.ts'
 import type { PendingEstablishment, PendingEstablishments } from './pending-establishments.ts'
 import type { SessionArrivals } from '../migration/session-arrivals.ts'
@@ -79,13 +73,13 @@ export class SessionEstablisher {
       return
     }
     if (!ownership.mayAcknowledge()) {
-      this.#refuse(request, 'suspended')
+      refuseConnect(request, 'suspended')
       return
     }
     if (
       this.#held.hasNewerConnection(clientId, connection.connectAtMs, this.#claims.get(clientId)?.connection)
     )
-      return this.#refuse(request, 'contended')
+      return refuseConnect(request, 'contended')
     if (this.#wills.isUnsettled(clientId)) return this.#retryAfterWill(request)
     const user = this.#services.access.policy.userTag?.(connection.username ?? '')
     if (user !== undefined && !this.#checkBinding(request, user)) return
@@ -102,7 +96,7 @@ export class SessionEstablisher {
     }
     const session = this.#held.get(clientId)
     if (session === undefined && this.#lacksCapacity(request)) {
-      this.#refuse(request, 'full')
+      refuseConnect(request, 'full')
       return
     }
     const will = this.#storedWillOf(request)
@@ -114,15 +108,15 @@ export class SessionEstablisher {
   }
 
   #retryTakeover(request: ConnectRequest): void {
-    this.#services.clock.schedule(TAKEOVER_POLL_MS, () => {
-      if (request.connection.state !== 'closed') this.connect(request)
-    })
+    this.#services.clock.schedule(TAKEOVER_POLL_MS, () => this.#retry(request))
   }
 
   #retryAfterWill(request: ConnectRequest): void {
-    this.#wills.expedite(request.clientId, () => {
-      if (request.connection.state !== 'closed') this.connect(request)
-    })
+    this.#wills.expedite(request.clientId, () => this.#retry(request))
+  }
+
+  #retry(request: ConnectRequest): void {
+    if (request.connection.state !== 'closed') this.connect(request)
   }
 
   /** Claims a session that has no connected client. Resolves to false if the claim fails or cannot start. */
@@ -180,7 +174,7 @@ export class SessionEstablisher {
   #checkBinding(request: ConnectRequest, user: string): boolean {
     const { clientId, connection } = request
     if ((this.#services.ownership.boundUser(clientId) ?? user) !== user) {
-      this.#refuse(request, 'bound')
+      refuseConnect(request, 'bound')
       return false
     }
     if (!this.#claims.has(clientId)) return true
@@ -200,7 +194,7 @@ export class SessionEstablisher {
     const deferred = this.#deferred.get(clientId)
     if (deferred === undefined) return
     this.#deferred.delete(clientId)
-    for (const request of deferred) if (request.connection.state !== 'closed') this.connect(request)
+    for (const request of deferred) this.#retry(request)
   }
 
   #isTenantFull(tenant: string | undefined): boolean {
@@ -271,7 +265,7 @@ export class SessionEstablisher {
     const request = this.#claims.get(clientId)
     if (answer.status === 'refused') {
       this.#claims.delete(clientId)
-      if (request?.connection.isAbandoned === false) this.#refuse(request, answer.reason)
+      if (request?.connection.isAbandoned === false) refuseConnect(request, answer.reason)
       const session = this.#held.get(clientId)
       if (session?.disconnectedAtMs !== undefined && session.departure === undefined)
         this.#wills.report(session, 'offline')
@@ -349,7 +343,7 @@ export class SessionEstablisher {
     if (decision === 'publish-will') return this.#publishPreviousWill(request, token, isResumable)
     if (held !== undefined) this.#held.replaceClient(held)
     // Checked after the claim, which brings an existing session here.
-    else if (this.#isTenantFull(connection.tenant)) this.#refuse(request, 'tenant-full')
+    else if (this.#isTenantFull(connection.tenant)) refuseConnect(request, 'tenant-full')
     if (connection.state === 'closed')
       return this.#finishClaimWithoutClient(clientId, token, decision === 'resume')
     if (held !== undefined && decision === 'resume') return this.#attach(request, held, token, true)
@@ -415,7 +409,7 @@ export class SessionEstablisher {
       // The will of a lost connection applies only if it has not displaced a delayed one.
       if (!isWillPublished && (!isClosed || previousWill !== undefined))
         this.#wills.arm(session, previousWill)
-      if (!isClosed) this.#refuse(request, 'suspended')
+      if (!isClosed) refuseConnect(request, 'suspended')
       this.#held.markOffline(session)
       this.#storeWillAndExpiry(clientId)
       if (session.expiryIntervalSeconds === 0) this.#held.endOwned(session, 'connection')
@@ -449,12 +443,6 @@ export class SessionEstablisher {
       sessionPresent,
     }))
     session.pump()
-  }
-
-  #refuse(request: ConnectRequest, refusal: ConnectRefusal): void {
-    const { connack, code, detail, isTemporary } = refusalOf(request, refusal)
-    this.#services.stats.connectsRefused++
-    request.connection.refuse(connack, code, detail, { isTemporary })
   }
 }
 

@@ -1,6 +1,5 @@
 import { limits } from '../../../core/limits.ts'
-import type { AppliedLevel, LocalSubscription } from '../../../core/ports/routing.ts'
-import type { SubscriptionRecord } from '../../../core/ports/storage/session-journal.ts'
+import type { AppliedLevel } from '../../../core/ports/routing.ts'
 import type { TopicRequest } from '../../../core/ports/topic-authorizer.ts'
 import { aclTopicOf, isQueueFilter, parseQueueFilter } from '../../../core/queues/queue-names.ts'
 import { fullFilter } from '../../../core/directory/tenant-names.ts'
@@ -24,6 +23,7 @@ import { encodeSuback, encodeUnsuback, subackBytes } from '../wire/control-encod
 import type { SinkAction } from '../wire/packet-framer.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
 import type { Connection } from './connection.ts'
+import { optionsOf } from '../session/session-subscriptions.ts'
 
 /** How often an UNSUBSCRIBE checks whether its subscription has read a shared retained index. */
 const FIRST_BATCH_RETRY_MS = 10
@@ -173,17 +173,12 @@ function onBarrierTimeout(
     // Skip a subscription that has since been replaced or removed.
     if (session.subscriptions.get(text) !== subscription) continue
     if (before === undefined) session.subscriptions.remove(text)
-    else session.subscriptions.add(recordOf(text, before))
+    else session.subscriptions.add(optionsOf(text, before))
     emitChange(connection, session, text, before?.qos)
   }
   slot.bytes = encodeSuback(version, slot.packetId, codes)
   slot.afterwards = () => begin(false)
   if (session.isJournaled) slot.requireCommitted(services.journal.appended)
-}
-
-function recordOf(text: string, subscription: LocalSubscription): SubscriptionRecord {
-  const { qos, noLocal, retainAsPublished, subscriptionIdentifiers } = subscription
-  return { filter: text, qos, noLocal, retainAsPublished, subscriptionIdentifier: subscriptionIdentifiers[0] }
 }
 
 /**

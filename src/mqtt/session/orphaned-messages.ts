@@ -145,11 +145,7 @@ export class OrphanedMessages {
       const { id, messages } = orphanSet
       if (id === undefined || !messages.every(({ publication }) => isObsolete(publication.topic))) continue
       this.#waiting.delete(orphanSet)
-      this.#count -= messages.length
-      this.#services.journal.dequeueOrphans(
-        id,
-        messages.map(({ position }) => position),
-      )
+      this.#remove(id, messages)
     }
   }
 
@@ -175,6 +171,12 @@ export class OrphanedMessages {
     this.#count += orphanSet.messages.length
     this.#waiting.add(orphanSet)
     this.wake()
+  }
+
+  #remove(id: OrphanSetId | undefined, messages: readonly OrphanedMessage[]): void {
+    const positions = messages.map(({ position }) => position)
+    this.#count -= positions.length
+    if (id !== undefined) this.#services.journal.dequeueOrphans(id, positions)
   }
 
   #turn(): void {
@@ -206,13 +208,8 @@ export class OrphanedMessages {
   #onPageAccepted(orphanSet: OrphanSet, page: readonly OrphanedMessage[]): void {
     if (!this.#isServing) return // the journal is about to be closed
     const { id, messages } = orphanSet
-    this.#count -= page.length
     orphanSet.acceptedCount += page.length
-    if (id !== undefined)
-      this.#services.journal.dequeueOrphans(
-        id,
-        page.map(({ position }) => position),
-      )
+    this.#remove(id, page)
     if (orphanSet.acceptedCount === messages.length) return orphanSet.onDone?.()
     this.#waiting.add(orphanSet)
     this.wake()

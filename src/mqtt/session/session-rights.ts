@@ -32,7 +32,7 @@ export class SessionRights {
   /** Shared by the anonymous clients that are unrestricted and were granted no rules of their own. Their identity is not stored. */
   static readonly #anonymous = new SessionRights('', undefined, undefined)
   /** The user that the client last authenticated as; empty if anonymous, undefined if unknown. */
-  readonly #username: string | undefined
+  readonly username: string | undefined
   readonly #ownRules: OwnRules
   /** Undefined if the client is unrestricted or its identity is unknown. */
   readonly #rights: ClientRights | undefined
@@ -48,7 +48,7 @@ export class SessionRights {
     stamp?: string,
   ) {
     this.stamp = stamp
-    this.#username = username
+    this.username = username
     this.#ownRules = ownRules
     this.#rights = rights
   }
@@ -103,7 +103,7 @@ export class SessionRights {
   /** Returns the same client's permissions under the current ACL. */
   reauthorized(clientId: ClientId, policy: AccessPolicy, wasOfflineAt?: WasOfflineAt): SessionRights {
     if (this === SessionRights.#anonymous) return SessionRights.of(clientId, policy, '', undefined)
-    const identity = { username: this.#username, given: this.#ownRules, stamp: this.stamp }
+    const identity = { username: this.username, given: this.#ownRules, stamp: this.stamp }
     const next = SessionRights.#recompute(clientId, policy, identity, wasOfflineAt)
     if (this.isStampUnsaved) next.isStampUnsaved = true
     return next
@@ -111,12 +111,7 @@ export class SessionRights {
 
   /** True if these permissions were computed for this user ('' if anonymous) and this client-specific ACL. */
   isForIdentity(username: string, ownRules: Grant['rules']): boolean {
-    return username === this.#username && areSame(ownRules, this.#ownRules)
-  }
-
-  /** Empty for an anonymous client, and undefined if the identity is unknown. */
-  get username(): string | undefined {
-    return this.#username
+    return username === this.username && areSame(ownRules, this.#ownRules)
   }
 
   /** True if an ACL applies to the client. */
@@ -133,7 +128,7 @@ export class SessionRights {
 
   /** Returns the identity to store and to migrate. */
   record(): StoredIdentity {
-    const username = this.#username
+    const username = this.username
     const own = this.#ownRules
     if (username === undefined || this === SessionRights.#anonymous) return {}
     const stamp = this.stamp === undefined ? undefined : { stamp: this.stamp }

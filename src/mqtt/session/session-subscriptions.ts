@@ -230,18 +230,8 @@ export class SessionSubscriptions {
       this.#unindex(subscription)
       this.#byFilter.delete(filter)
       this.#services.router.local.memberLeaves(subscription)
-      if (!isJournaled) continue
-      const { qos, noLocal, retainAsPublished, subscriptionIdentifiers } = subscription
-      const [subscriptionIdentifier] = subscriptionIdentifiers
-      const record = {
-        filter,
-        qos,
-        noLocal,
-        retainAsPublished,
-        subscriptionIdentifier,
-        isLeft: true,
-      } as const
-      this.#services.journal.putSubscription(clientId, record)
+      if (isJournaled)
+        this.#services.journal.putSubscription(clientId, { ...optionsOf(filter, subscription), isLeft: true })
     }
   }
 
@@ -365,11 +355,14 @@ export class SessionSubscriptions {
   }
 }
 
-/** Returns the stored form of a subscription. `filter` includes any `$share/…` prefix. */
+/** Returns the options that the client has chosen, in their stored form. `filter` includes any `$share/…` prefix. */
+export function optionsOf(filter: string, subscription: LocalSubscription): SubscriptionRecord {
+  const { qos, noLocal, retainAsPublished, subscriptionIdentifiers } = subscription
+  return { filter, qos, noLocal, retainAsPublished, subscriptionIdentifier: subscriptionIdentifiers[0] }
+}
+
 function recordOf(filter: string, subscription: LocalSubscription): SubscriptionRecord {
-  const { qos, noLocal, retainAsPublished, subscriptionIdentifiers, fromPosition } = subscription
-  const [subscriptionIdentifier] = subscriptionIdentifiers
-  const record = { filter, qos, noLocal, retainAsPublished, subscriptionIdentifier, fromPosition }
+  const record = { ...optionsOf(filter, subscription), fromPosition: subscription.fromPosition }
   return subscription.isRetainedPending === true ? { ...record, isRetainedPending: true } : record
 }
 

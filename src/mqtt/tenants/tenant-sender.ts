@@ -3,6 +3,7 @@ import { localTopic } from '../../../core/directory/tenant-names.ts'
 import { PublishSender } from '../connection/publish-sender.ts'
 import type { QueuedMessage } from '../session/delivery-queue.ts'
 import type { IdentifiedCopy } from '../session/session-client.ts'
+import { withTopic } from '../delayed/delayed-ingress.ts'
 
 /** Sends messages under the tenant's local topics. It never sends one from outside the tenant, whatever the session holds. */
 export class TenantSender extends PublishSender {
@@ -25,8 +26,6 @@ export class TenantSender extends PublishSender {
 
   #localize(publication: Publication): Publication | undefined {
     const topic = localTopic(this.#tenant, publication.topic)
-    if (topic === undefined) return undefined
-    const { payload, qos, retain, properties, expiresAtMs, publisher, id } = publication
-    return { topic, payload, qos, retain, properties, expiresAtMs, publisher, id }
+    return topic === undefined ? undefined : withTopic(publication, topic)
   }
 }

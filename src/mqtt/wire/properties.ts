@@ -49,8 +49,7 @@ function rule(type: ValueType, packets: readonly number[], positive = false): Pr
   return { type, packets: packets.reduce((mask, packet) => mask | (1 << packet), 0), positive }
 }
 
-const { connect, publish, puback, pubrec, pubrel, pubcomp, subscribe, unsubscribe, disconnect, auth } =
-  packetType
+const { connect, publish, puback, pubrec, pubrel, pubcomp, subscribe, disconnect, auth } = packetType
 
 /** The properties that a client may send, by identifier (MQTT 5 table 2-4). */
 const rules: readonly (PropertyRule | undefined)[] = (() => {
@@ -71,19 +70,7 @@ const rules: readonly (PropertyRule | undefined)[] = (() => {
   table[property.receiveMaximum] = rule('uint16', [connect], true)
   table[property.topicAliasMaximum] = rule('uint16', [connect])
   table[property.topicAlias] = rule('uint16', [publish])
-  table[property.userProperty] = rule('pair', [
-    connect,
-    publish,
-    WILL_PROPERTIES,
-    puback,
-    pubrec,
-    pubrel,
-    pubcomp,
-    subscribe,
-    unsubscribe,
-    disconnect,
-    auth,
-  ])
+  table[property.userProperty] = rule('pair', [WILL_PROPERTIES, ...Object.values(packetType)])
   table[property.maximumPacketSize] = rule('uint32', [connect], true)
   return table
 })()

@@ -81,18 +81,7 @@ export class PublishEncoder {
     }
     this.#hasVariants = true
     const variant = (version === 5 ? 6 : 0) + qos * 2 + (retain ? 1 : 0)
-    return (this.#variants[variant] ??= this.#encode(publication, version, qos, retain, nowMs, NO_EXTRAS))
-  }
-
-  /** Encodes an uncached packet for a single MQTT 5 subscriber. */
-  encodeWith(
-    extras: PublishExtras,
-    publication: Publication,
-    qos: QoS,
-    retain: boolean,
-    nowMs: number,
-  ): EncodedPublish {
-    return this.#encode(publication, 5, qos, retain, nowMs, extras)
+    return (this.#variants[variant] ??= this.encodeUncached(publication, version, qos, retain, nowMs))
   }
 
   /** Returns the length of the packet that the next `write` call will write. */
@@ -155,13 +144,13 @@ export class PublishEncoder {
   }
 
   /** Encodes a whole PUBLISH packet with packet identifier 0. */
-  #encode(
+  encodeUncached(
     publication: Publication,
     version: ProtocolVersion,
     qos: QoS,
     retain: boolean,
     nowMs: number,
-    extras: PublishExtras,
+    extras = NO_EXTRAS,
   ): EncodedPublish {
     const bytes = Buffer.allocUnsafe(this.measure(publication, version, qos, extras))
     return { bytes, packetIdOffset: this.write(bytes, 0, publication, version, qos, retain, nowMs, extras) }
