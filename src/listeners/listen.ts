@@ -33,7 +33,7 @@ import { socketInternals } from '../system/socket-internals.ts'
 import { limitSlowHandshakes } from './slow-handshakes.ts'
 import { SocketStream } from './socket-stream.ts'
 import { TicketKeys } from './ticket-keys.ts'
-import { tlsFailure } from './tls-failure.ts'
+import { noteTlsFailure } from './tls-failure.ts'
 import { certificateExpiryMs, readTlsFiles, type LoadedTls } from './tls-files.ts'
 import { refuseProxyHeaders } from './unexpected-proxy-header.ts'
 
@@ -102,20 +102,20 @@ export async function listen(
       const { acceptUpgrades, upgradeServerOptions } = await import('./web-socket-upgrade.ts')
       const server = process.getBuiltinModule('node:http').createServer(upgradeServerOptions)
       acceptUpgrades(server, options, components, stream => onConnection(server, stream))
-      return bindHttp(server, await bind(server, options, components), options.path)
+      return bind(server, options, components)
     }
     case 'wss': {
       const { acceptUpgrades, upgradeServerOptions } = await import('./web-socket-upgrade.ts')
       const tls = await tlsOptions(options.tls, components)
       const server = createHttpsServer({ ...upgradeServerOptions, ...tls })
       acceptUpgrades(server, options, components, stream => onConnection(server, stream))
-      return bindHttp(server, await bindTls(server, options, components, tls), options.path)
+      return bindTls(server, options, components, tls)
     }
   }
 }
 
 async function bind(
-  server: Server,
+  server: Server & Partial<Pick<HttpServer, 'closeAllConnections'>>,
   options: ListenerOptions,
   components: ListenerComponents,
   limit = new ConnectionLimit(options.connectionsMax, components),
@@ -128,6 +128,7 @@ async function bind(
   server.emit('listening') // starts the request timeouts of an HTTP server
   const address = addressOf(sockets[0], options)
   const url = `${protocol}://${address}`
+  const path = protocol === 'ws' || protocol === 'wss' ? options.path : ''
   if (!socketInternals.areAvailable)
     logger.warn(
       'this Node.js version has unknown socket internals: the listener is slower, and discards unread input after a connection reset; use Node.js 22 or 24',
@@ -145,12 +146,13 @@ async function bind(
     each.on('error', error => failures.note(systemErrorCode(error) ?? error.message))
   return {
     address,
-    url,
+    url: path === '*' ? url : url + path,
     reload: () => Promise.resolve(() => undefined),
     close: () => {
       closedServers.add(server)
       // Not awaited: the callback waits for the last client, but the port is free at once.
       for (const each of [server, ...sockets]) each.close()
+      server.closeAllConnections?.() // closes only HTTP connections that have not been upgraded
       return Promise.resolve()
     },
   }
@@ -247,8 +249,7 @@ async function bindTls(
   const listener = await bind(server, options, components, limit, isEngineBusy)
   // Prepended, so that an HTTPS server does not try to send an HTTP response first.
   server.prependListener('tlsClientError', (error, socket) => {
-    const { cause, connection } = tlsFailure(error, socket)
-    components.ended.note(cause, connection)
+    noteTlsFailure(components.ended, error, socket)
     socket.destroy() // Node reports a handshake timeout but leaves the socket open
   })
   let endsMs = certificateExpiryMs(loaded)
@@ -294,24 +295,6 @@ function countSecureConnections(server: TlsServer): () => number {
     socket.on('close', onClose)
   })
   return () => count
-}
-
-function bindHttp(server: HttpServer, listener: Listener, path: string): Listener {
-  return {
-    address: listener.address,
-    get certificateEndsMs() {
-      return listener.certificateEndsMs ?? Infinity
-    },
-    get tls() {
-      return listener.tls
-    },
-    reload: () => listener.reload(),
-    url: path === '*' ? listener.url : listener.url + path,
-    close: async () => {
-      await listener.close()
-      server.closeAllConnections() // closes only connections that have not been upgraded
-    },
-  }
 }
 
 /** Returns `host:port`. */

@@ -77,7 +77,7 @@ export interface Listener {
    * existing ones. Rejects with TLS_FILES_UNUSABLE. Does nothing on a listener without TLS.
    */
   reload(): Promise<() => void>
-  /** Expiry of the current server certificate, in wall-clock ms. Absent or Infinity without TLS. */
+  /** Expiry of the current server certificate, in wall-clock ms. Absent without TLS. */
   readonly certificateEndsMs?: number
   /** The current state of TLS; undefined without TLS. */
   readonly tls?: TlsStatus | undefined

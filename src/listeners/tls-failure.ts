@@ -1,36 +1,35 @@
 import type { TLSSocket } from 'node:tls'
-import type { EndCause, EndedConnection } from '../../core/logging/connection-end-log.ts'
 import { errorMessage, systemErrorCode } from '../../core/errors.ts'
 import { certificateFault, MISSING_CERTIFICATE } from './peer-certificate.ts'
 import { remoteOf } from './remote-address.ts'
+import type { ListenerComponents } from './listener.ts'
 
-interface Failure {
-  readonly cause: EndCause
-  readonly connection: EndedConnection
-}
+type EndLog = ListenerComponents['ended']
 
-/** Classifies a failed handshake of Node's TLS and describes it for the operator. */
-export function tlsFailure(error: Error & { readonly reason?: unknown }, socket: TLSSocket): Failure {
+/** Records a failed handshake of Node's TLS, described for the operator. */
+export function noteTlsFailure(
+  ended: EndLog,
+  error: Error & { readonly reason?: unknown },
+  socket: TLSSocket,
+): void {
   const remote = remoteOf(socket)
   const code = systemErrorCode(error)
   // If OpenSSL rejects a required client certificate, Node closes the connection itself and records the reason only on the socket.
   const fault = certificateFault(socket)
-  if (fault !== undefined) return { cause: 'tls', connection: { remote, detail: fault } }
+  if (fault !== undefined) return ended.note('tls', { remote, detail: fault })
   const reason = typeof error.reason === 'string' ? error.reason : (code ?? errorMessage(error)) // OpenSSL errors have a reason
-  return handshakeFailure(reason, remote)
+  noteHandshakeFailure(ended, reason, remote)
 }
 
 /** `reason` is one of Node's error codes, or a message of OpenSSL or rustls. */
-export function handshakeFailure(reason: string, remote: string): Failure {
-  if (reason === 'ECONNRESET') {
-    const detail = 'the client disconnected during the TLS handshake'
-    return { cause: 'silent', connection: { remote, detail } }
-  }
-  return { cause: 'tls', connection: { remote, detail: explained(reason) } }
+export function noteHandshakeFailure(ended: EndLog, reason: string, remote: string): void {
+  ended.note(reason === 'ECONNRESET' ? 'silent' : 'tls', { remote, detail: explained(reason) })
 }
 
 function explained(reason: string): string {
   switch (reason) {
+    case 'ECONNRESET':
+      return 'the client disconnected during the TLS handshake'
     case 'ERR_TLS_HANDSHAKE_TIMEOUT':
       return 'the handshake timed out'
     case 'http request':

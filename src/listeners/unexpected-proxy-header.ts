@@ -3,7 +3,7 @@ import type { Server } from 'node:tls'
 import type { ListenerComponents } from './listener.ts'
 import { startsWithProxyHeader, UNEXPECTED_PROXY_HEADER } from './proxy-header.ts'
 import { remoteOf } from './remote-address.ts'
-import { handshakeFailure } from './tls-failure.ts'
+import { noteHandshakeFailure } from './tls-failure.ts'
 
 /** A load balancer sends its header at once. A connection that is silent for longer is left to the server's own timeouts. */
 const SILENCE_MS_MAX = 500
@@ -30,8 +30,7 @@ export function refuseProxyHeaders(server: Server, { ended }: Pick<ListenerCompo
     }
     if (socket.readableLength > 0) return inspect()
     awaitInput(socket, inspect, error => {
-      const { cause, connection } = handshakeFailure(error?.code ?? error?.message ?? 'ECONNRESET', remote)
-      ended.note(cause, connection)
+      noteHandshakeFailure(ended, error?.code ?? error?.message ?? 'ECONNRESET', remote)
       socket.destroy()
     })
   })

@@ -11,7 +11,7 @@ import { ReadBuffers } from '../read-buffers.ts'
 import { remoteOf, setRemote } from '../remote-address.ts'
 import { watchHandshake } from '../slow-handshakes.ts'
 import type { TicketKeys } from '../ticket-keys.ts'
-import { handshakeFailure } from '../tls-failure.ts'
+import { noteHandshakeFailure } from '../tls-failure.ts'
 import type { LoadedTls } from '../tls-files.ts'
 import { loadAddon, type Addon, type Context, type HandshakeResult } from './addon.ts'
 import { clientChain } from './client-chain.ts'
@@ -134,8 +134,7 @@ export class NativeTls implements StreamOwner {
   }
 
   #fail(error: string, remote: string): void {
-    const { cause, connection } = handshakeFailure(error, remote)
-    this.#parts.components.ended.note(cause, connection)
+    noteHandshakeFailure(this.#parts.components.ended, error, remote)
     this.#parts.limit.release()
   }
 
