@@ -360,13 +360,8 @@ export class HeldSessions implements SessionHolder {
   }
 
   /** A live view: a session that is claimed or begins to migrate before the iteration reaches it is skipped. */
-  unclaimed(): Iterable<Session> {
-    const values = (): Iterable<Session> => this.values()
-    return {
-      *[Symbol.iterator]() {
-        for (const session of values()) if (isUnclaimed(session)) yield session
-      },
-    }
+  *unclaimed(): Iterable<Session> {
+    for (const session of this.values()) if (isUnclaimed(session)) yield session
   }
 
   isUnclaimed(clientId: ClientId): boolean {
