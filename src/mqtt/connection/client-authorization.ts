@@ -19,8 +19,7 @@ import { PublishGate, type GatedConnection } from './publish-gate.ts'
 
 export const AUTHORIZATION_UNAVAILABLE = 'authorization is unavailable; try again later'
 
-export interface AuthorizedConnection
-  extends RequestingClient, GatedConnection, Pick<Closable, 'disconnect'> {
+interface AuthorizedConnection extends RequestingClient, GatedConnection, Pick<Closable, 'disconnect'> {
   readonly grant: Grant | undefined
   /** Serves as the current time, so that a cached decision costs no clock reading. */
   readonly lastReceivedAtMs: number

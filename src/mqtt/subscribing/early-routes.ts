@@ -21,7 +21,7 @@ import { decodeControl } from '../wire/control-decoder.ts'
 import { packetType } from '../wire/packet-types.ts'
 import { EarlyMemberships } from './early-memberships.ts'
 
-export interface EarlySubscriber extends Pick<ClientIdentity, 'tenant' | 'version'> {
+interface EarlySubscriber extends Pick<ClientIdentity, 'tenant' | 'version'> {
   readonly isBridge: boolean
   readonly services: Pick<MqttServices, 'barrier' | 'index' | 'interest' | 'options'>
 }
