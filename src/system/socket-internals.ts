@@ -3,11 +3,15 @@
  * interfaces. See "Socket internals" in docs/design/DECISIONS.md for what is then lost.
  */
 import { Socket, type AddressInfo, type Server } from 'node:net'
+import { copyRead, READ_BUFFER } from './shared-reads.ts'
 
 /** Node's native handle. */
 export interface SocketHandle {
   readonly fd: number
   reading: boolean
+  /** Pushes the start of `memory` into the socket, or reports the end or an error. After `useUserBuffer`, Node passes no memory. */
+  onread: (this: SocketHandle, memory?: ArrayBufferLike) => void
+  useUserBuffer(buffer: Uint8Array): void
   readStop(): number
   close(): void
   getpeername(result: Partial<AddressInfo>): number
@@ -42,6 +46,8 @@ function probe(): boolean {
   const areAvailable =
     typeof handle?.fd === 'number' &&
     typeof handle.reading === 'boolean' &&
+    typeof handle.onread === 'function' &&
+    typeof handle.useUserBuffer === 'function' &&
     typeof handle.readStop === 'function' &&
     typeof handle.close === 'function' &&
     typeof handle.getpeername === 'function' &&
@@ -105,17 +111,27 @@ export function stopReading(socket: Socket): void {
 
 /**
  * Returns a function that makes a socket pass chunks straight to `onData` while it is flowing and empty, which saves a `process.nextTick`
- * per chunk. `onData` must also be the socket's `data` listener.
+ * per chunk. `onData` must also be the socket's `data` listener. The socket then reads into `READ_BUFFER`.
  */
 export function directInput(onData: (this: Socket, chunk: Uint8Array) => void): (socket: Socket) => void {
-  function push(this: Socket, chunk: Uint8Array | null): boolean {
+  let pushRead: SocketHandle['onread']
+  function onread(this: SocketHandle): void {
+    pushRead.call(this, READ_BUFFER.buffer)
+  }
+  function push(this: Socket, read: Uint8Array | null): boolean {
+    const chunk = read && copyRead(read)
     if (chunk === null || this.readableFlowing !== true || this.readableLength > 0)
       return Socket.prototype.push.call(this, chunk)
     onData.call(this, chunk)
     return true
   }
   return socket => {
-    if (socketInternals.areAvailable) socket.push = push
+    const handle = handleOf(socket)
+    if (handle === undefined) return
+    pushRead ??= handle.onread
+    handle.onread = onread
+    handle.useUserBuffer(READ_BUFFER)
+    socket.push = push
   }
 }
 

@@ -35,6 +35,35 @@ describeBothModes('Listener streams', hasInternals => {
   it('find the socket internals in this Node.js version', () => assert.ok(socketInternals.areAvailable))
 
   for (const protocol of ['mqtt', 'mqtts', 'ws', 'wss'] as const) testFinalInput(protocol, () => tls)
+
+  it('share memory among the small chunks of several connections, and never overwrite one', async () => {
+    const pairs = [
+      await connect({ ...LOCAL, protocol: 'mqtt' }),
+      await connect({ ...LOCAL, protocol: 'mqtts', tls }),
+    ]
+    const sent: Buffer[] = []
+    const received: Uint8Array[] = []
+    let arrival = Promise.withResolvers<void>()
+    const onData = (chunk: Uint8Array): void => {
+      received.push(chunk)
+      arrival.resolve()
+    }
+    for (const { stream } of pairs) stream.listen({ onData, onDrain: () => {}, onClose: () => {} })
+    for (let round = 0; round < 50; round++) {
+      for (const { peer } of pairs) {
+        const bytes = Buffer.alloc(300, sent.length)
+        sent.push(bytes)
+        arrival = Promise.withResolvers()
+        peer.write(bytes)
+        await arrival.promise
+      }
+    }
+    for (const pair of pairs) await pair.close()
+    assert.deepEqual(Buffer.concat(received), Buffer.concat(sent))
+    const memory = [...new Set(received.map(chunk => chunk.buffer))]
+    assert.ok(memory.length < 10, `${memory.length} allocations`)
+    assert.ok(memory.every(({ byteLength }) => byteLength <= 8192))
+  })
 })
 
 describeNative('Listener streams (native TLS)', () => {
