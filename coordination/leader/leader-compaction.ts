@@ -8,16 +8,14 @@ import { errorMessage } from '../../core/errors.ts'
 import type { CoordinationStoreStatus } from '../../core/ports/coordination-store.ts'
 import type { LeaderTerm } from './leader-term.ts'
 import { StoreRefusal } from '../store/store-refusal.ts'
-import type { CoordinationContext } from '../coordination-context.ts'
-
-type CompactionContext = Pick<CoordinationContext, 'store' | 'clock' | 'logger' | 'keys'>
+import type { LeaderContext } from './leader-context.ts'
 
 export const COMPACTION_INTERVAL_MS = 5 * 60_000
 export const KEPT_HISTORY_MS = 5 * 60_000
 
 export class LeaderCompaction {
   readonly stats = { compactions: 0, compactionsFailed: 0 }
-  readonly #context: CompactionContext
+  readonly #context: LeaderContext
   /** Revisions read in this term, with each read's `Clock.now` time, oldest first. Those below the compaction target are dropped. */
   #seen: { readonly atMs: number; readonly revision: number }[] = []
   #nextAtMs = 0
@@ -25,7 +23,7 @@ export class LeaderCompaction {
   /** True if a persistent refusal has been logged since the last successful compaction. */
   #isRefused = false
 
-  constructor(context: CompactionContext) {
+  constructor(context: LeaderContext) {
     this.#context = context
   }
 

@@ -7,17 +7,15 @@
  * sessions and their wills alone until `graceEndMs`. A drained node writes its own record, while it is still a member, and a
  * claim may write one too (`PreviousWills`).
  */
-import type { Capability } from '../../core/capabilities.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { CoordinationEntry, CoordinationWatch } from '../../core/ports/coordination-store.ts'
-import type { Timeline } from '../../core/timeline.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import type { LeaderTerm } from './leader-term.ts'
 import { isAtRevision, isPresent } from '../store/store-calls.ts'
 import { deathWrite, logDeath } from '../records/death-record.ts'
 import { parseRecord } from '../records/json-record.ts'
-import type { CoordinationContext } from '../coordination-context.ts'
 import { FAILOVER_GRACE_MS } from '../replication/replica-record-watcher.ts'
+import type { LeaderContext } from './leader-context.ts'
 
 export interface DeathRecord extends IncarnationRef {
   readonly key: string
@@ -30,33 +28,9 @@ export interface DeathRecord extends IncarnationRef {
   readonly isDrained: boolean
 }
 
-/** Liveness information about other nodes. */
-export interface Liveness {
-  isLive(nodeId: NodeId, incarnation: Incarnation): boolean
-  /** The newest live incarnation of the node. */
-  liveIncarnation(nodeId: NodeId): Incarnation | undefined
-  /** False while that incarnation may hold a peer lease, and so may be serving without its member key. */
-  mayTakeFrom(nodeId: NodeId, incarnation: Incarnation): boolean
-  /** True if the node is down and its failover is pending. */
-  isAwaited(nodeId: NodeId): boolean
-  /** True if the incarnation is recorded as ended, so that it cannot register again. */
-  isOver(nodeId: NodeId, incarnation: Incarnation): boolean
-  /** True if the node is retired, and all its incarnations are recorded as ended. */
-  hasLeftPermanently(nodeId: NodeId): boolean
-  /** True if the node has not reclaimed its sessions since the store was replaced. */
-  mayOwnUnknownSessions(nodeId: NodeId): boolean
-  doAllMembersSupport(capability: Capability): boolean
-}
-
-interface DeathsContext extends Pick<CoordinationContext, 'store' | 'clock' | 'logger' | 'keys'> {
-  readonly timeline: Pick<Timeline, 'now' | 'pastAt'>
-  readonly liveness: Liveness
-  /** How long a node remembers the members that it saw disappear. */
-  readonly memberHorizonMs: number
-  /** Time after a death up to which a pending failover extends `graceEndMs`; default 0. See also `FAILOVER_GRACE_MS`. */
-  readonly failoverGraceMs?: number
-  /** How long this node was paused during the last `periodMs`, which extends `graceEndMs`; default 0. */
-  readonly pausedWithin?: (periodMs: number) => number
+/** The context of the duties that act on death records. */
+export interface DutyContext extends LeaderContext {
+  readonly deaths: LeaderDeaths
 }
 
 /**
@@ -77,7 +51,7 @@ const POSTPONEMENT_MS = 5000
 export const ENDED_BY_LEADER = new TextEncoder().encode('{"by":"leader"}')
 
 export class LeaderDeaths {
-  readonly #context: DeathsContext
+  readonly #context: LeaderContext
   /** Death records, by key. */
   #notes = new Map<string, DeathRecord>()
   /** Incarnations that were found absent and have no known death record, by death record key. */
@@ -92,16 +66,14 @@ export class LeaderDeaths {
   #hasReadWitnessLists = false
   #nextFenceWaitMs = 0
 
-  constructor(context: DeathsContext) {
+  constructor(context: LeaderContext) {
     this.#context = context
   }
 
-  /** Starts watching for a new term. `onChanged` is called when the death records change. */
+  /** Starts watching for a new term; `close` must have ended the previous one. `onChanged` is called when the death records change. */
   open(onChanged: () => void): void {
     const { store, keys } = this.#context
-    this.#isKnown = false
     this.#hasReadWitnessLists = false
-    this.#notes = new Map()
     this.#watch = store.watch(keys.deathRecords, {
       onReset: entries => {
         // An unchanged record keeps its object, by which the other duties know that they have handled it.

@@ -12,22 +12,13 @@ import type {
   CoordinationEntry,
   CoordinationOperation,
 } from '../../core/ports/coordination-store.ts'
-import type { Timeline } from '../../core/timeline.ts'
-import type { CoordinationContext } from '../coordination-context.ts'
 import { archiveWrites } from '../members/former-members.ts'
 import { decodeIncarnation, encodeIncarnation } from '../records/incarnation-record.ts'
 import { decodeReplicaRecord, type ReplicaRecord } from '../records/replica-record.ts'
 import { isAbsent, isAtRevision, newNonce } from '../store/store-calls.ts'
-import type { LeaderDeaths, Liveness } from './leader-deaths.ts'
+import type { DutyContext } from './leader-deaths.ts'
 import type { Census } from './leader-sweep.ts'
 import type { LeaderTerm } from './leader-term.ts'
-
-export interface DeparturesContext extends Omit<CoordinationContext, 'nodeId'> {
-  readonly timeline: Pick<Timeline, 'now' | 'pastAt'>
-  readonly liveness: Liveness
-  readonly deaths: LeaderDeaths
-  readonly memberHorizonMs: number
-}
 
 /** A node's incarnation key. */
 export interface KnownNode extends NonNullable<ReturnType<typeof decodeIncarnation>> {
@@ -42,12 +33,12 @@ export interface KnownNode extends NonNullable<ReturnType<typeof decodeIncarnati
 const UPTIME_SHARE_MIN = 1 / 7
 
 export class LeaderDepartures {
-  readonly #context: DeparturesContext
+  readonly #context: DutyContext
   readonly #mayForgetAtMs: number
   /** The store's revision at the last two calls of `list`. */
   #listedAt = { latest: 0, previous: 0 }
 
-  constructor(context: DeparturesContext) {
+  constructor(context: DutyContext) {
     this.#context = context
     this.#mayForgetAtMs = context.clock.now() + context.memberHorizonMs * UPTIME_SHARE_MIN
   }

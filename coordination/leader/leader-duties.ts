@@ -5,35 +5,21 @@
  * Invariant: there is one loop per term, duties run one at a time, and they write keys only through `LeaderTerm`, which fences them.
  * The next leader needs no handover, since unfinished work is visible in the store.
  */
-import { Backoff } from '../../core/backoff.ts'
-import { errorMessage } from '../../core/errors.ts'
 import type { LeaderCensus } from '../../core/ports/operator/node-control.ts'
-import type { Timeline } from '../../core/timeline.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import { LeaderCompaction } from './leader-compaction.ts'
-import { LeaderDeaths, type Liveness } from './leader-deaths.ts'
+import { LeaderDeaths } from './leader-deaths.ts'
 import { LeaderHousekeeping } from './leader-housekeeping.ts'
 import { LeaderSweep } from './leader-sweep.ts'
-import { LeaderTerm, TermOver } from './leader-term.ts'
+import { LeaderTerm } from './leader-term.ts'
 import { LeaderWills } from './leader-wills.ts'
-import { isTransient } from '../store/store-calls.ts'
-import type { CoordinationContext } from '../coordination-context.ts'
-import type { WillPublisherSource } from '../wills/due-will.ts'
-
-interface DutiesContext extends Omit<CoordinationContext, 'nodeId'> {
-  readonly timeline: Pick<Timeline, 'now' | 'pastAt'>
-  readonly liveness: Liveness
-  readonly willPublisher: WillPublisherSource
-  readonly memberHorizonMs: number
-  readonly failoverGraceMs?: number
-  readonly pausedWithin?: (periodMs: number) => number
-}
+import type { LeaderContext } from './leader-context.ts'
 
 /** Poll interval when nothing is due. */
 const IDLE_MS = 250
 
 export class LeaderDuties {
-  readonly #context: DutiesContext
+  readonly #context: LeaderContext
   readonly #deaths: LeaderDeaths
   readonly #wills: LeaderWills
   readonly #sweep: LeaderSweep
@@ -42,7 +28,7 @@ export class LeaderDuties {
   #members: readonly IncarnationRef[] = []
   #term: LeaderTerm | undefined
 
-  constructor(context: DutiesContext) {
+  constructor(context: LeaderContext) {
     this.#context = context
     this.#deaths = new LeaderDeaths(context)
     const shared = { ...context, deaths: this.#deaths }
@@ -90,39 +76,25 @@ export class LeaderDuties {
     this.#wills.reset()
     this.#sweep.open()
     this.#compaction.open()
-    this.#deaths.open(() => this.#onNotes())
-    void this.#run(term)
+    this.#deaths.open(() => {
+      for (const note of this.#deaths.notes) this.#sweep.onNote(note)
+    })
+    void term.repeat(
+      async () => {
+        if (!(await this.#step(term))) await term.pause(IDLE_MS)
+      },
+      reason =>
+        this.#context.logger.debug('a leader task is waiting for the coordination store', {
+          event: 'leader.task-delayed',
+          reason,
+        }),
+    )
   }
 
   end(): void {
     this.#term?.end()
     this.#term = undefined
     this.#deaths.close()
-  }
-
-  #onNotes(): void {
-    for (const note of this.#deaths.notes) this.#sweep.onNote(note)
-  }
-
-  /** Runs the duties until the term ends. Rejects only on a broken invariant. */
-  async #run(term: LeaderTerm): Promise<void> {
-    const { clock, random, logger } = this.#context
-    const backoff = new Backoff(clock, random, 200, 3000)
-    while (!term.isOver) {
-      try {
-        const isBusy = await this.#step(term)
-        backoff.reset()
-        if (!isBusy) await term.pause(IDLE_MS)
-      } catch (error) {
-        if (error instanceof TermOver || term.isOver) return
-        if (!isTransient(error)) throw error
-        logger.debug('a leader task is waiting for the coordination store', {
-          event: 'leader.task-delayed',
-          reason: errorMessage(error),
-        })
-        await backoff.pause()
-      }
-    }
   }
 
   /** Runs one round of the due duties. Returns true if more wills, session records or obsolete keys may be waiting. */

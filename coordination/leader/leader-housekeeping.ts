@@ -9,8 +9,8 @@ import type { NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type { CoordinationCompare } from '../../core/ports/coordination-store.ts'
 import type { IncarnationRef } from '../records/keys.ts'
-import type { DeathRecord } from './leader-deaths.ts'
-import { LeaderDepartures, type DeparturesContext } from './leader-departures.ts'
+import type { DeathRecord, DutyContext } from './leader-deaths.ts'
+import { LeaderDepartures } from './leader-departures.ts'
 import type { Census } from './leader-sweep.ts'
 import type { LeaderTerm } from './leader-term.ts'
 import { isAtRevision } from '../store/store-calls.ts'
@@ -26,11 +26,11 @@ export class LeaderHousekeeping {
     /** Number of `lost/`, `relies/` and `dead/` keys deleted. */
     keysDeleted: 0,
   }
-  readonly #context: DeparturesContext
+  readonly #context: DutyContext
   readonly #departures: LeaderDepartures
   #run: { readonly census: Census; readonly steps: Steps } | undefined
 
-  constructor(context: DeparturesContext) {
+  constructor(context: DutyContext) {
     this.#context = context
     this.#departures = new LeaderDepartures(context)
   }

@@ -10,20 +10,11 @@
 import { NEVER_EXPIRES } from '../../core/limits.ts'
 import type { ClientId } from '../../core/ids.ts'
 import type { CoordinationEntry, CoordinationTransaction } from '../../core/ports/coordination-store.ts'
-import type { Timeline } from '../../core/timeline.ts'
 import { SESSION_BUCKETS } from '../records/keys.ts'
-import { ENDED_BY_LEADER, type DeathRecord, type LeaderDeaths, type Liveness } from './leader-deaths.ts'
+import { ENDED_BY_LEADER, type DeathRecord, type DutyContext } from './leader-deaths.ts'
 import { PAGE_SIZE, type LeaderTerm } from './leader-term.ts'
 import { decodeOwnership, type StoredOwnership } from '../records/session-record.ts'
 import { isAbsent, isAtRevision } from '../store/store-calls.ts'
-import type { CoordinationContext } from '../coordination-context.ts'
-
-interface SweepContext extends Pick<CoordinationContext, 'store' | 'clock' | 'random' | 'keys'> {
-  readonly timeline: Pick<Timeline, 'now'>
-  readonly liveness: Liveness
-  readonly deaths: LeaderDeaths
-  readonly memberHorizonMs: number
-}
 
 /** Session counts from one pass over all buckets. */
 export interface Census {
@@ -63,7 +54,7 @@ const RECOVERY_MS = 60_000
 
 export class LeaderSweep {
   readonly stats = { bucketsRead: 0, sessionsEnded: 0 }
-  readonly #context: SweepContext
+  readonly #context: DutyContext
   /** Per bucket: the earliest time at which work may be due, by `Timeline.now`. */
   readonly #dueAtMs = new Float64Array(SESSION_BUCKETS)
   /** No bucket is due before this time. */
@@ -80,7 +71,7 @@ export class LeaderSweep {
   #counting = { startedAtMs: 0, sessions: new Map<string, number>(), nodes: new Map<string, number>() }
   #census: Census | undefined
 
-  constructor(context: SweepContext) {
+  constructor(context: DutyContext) {
     this.#context = context
     this.#censusIntervalMs = Math.min(CENSUS_INTERVAL_MS, context.memberHorizonMs)
   }

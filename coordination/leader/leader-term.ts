@@ -10,11 +10,12 @@ import type {
   CoordinationTransaction,
   CoordinationTransactionResult,
 } from '../../core/ports/coordination-store.ts'
-import { pause } from '../../core/backoff.ts'
-import { isAtRevision, resultOf } from '../store/store-calls.ts'
+import { Backoff, pause } from '../../core/backoff.ts'
+import { errorMessage } from '../../core/errors.ts'
+import { isAtRevision, isTransient, resultOf } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
-type TermContext = Pick<CoordinationContext, 'store' | 'clock' | 'keys'>
+type TermContext = Pick<CoordinationContext, 'store' | 'clock' | 'random' | 'keys'>
 
 /** Sessions per `writeEach`: two writes for each stay below the operation limit, and their wills below 256 KiB. */
 export const PAGE_SIZE = 60
@@ -38,6 +39,22 @@ export class LeaderTerm {
 
   end(): void {
     this.#isOver = true
+  }
+
+  /** Repeats `step` until the term ends, with backoff while the store is unavailable. Rejects only on a broken invariant. */
+  async repeat(step: () => Promise<void>, onDelayed: (reason: string) => void): Promise<void> {
+    const backoff = new Backoff(this.#context.clock, this.#context.random, 200, 3000)
+    while (!this.#isOver) {
+      try {
+        await step()
+        backoff.reset()
+      } catch (error) {
+        if (error instanceof TermOver || this.#isOver) return
+        if (!isTransient(error)) throw error
+        onDelayed(errorMessage(error))
+        await backoff.pause()
+      }
+    }
   }
 
   /**

@@ -12,27 +12,19 @@ import type {
   CoordinationTransaction,
 } from '../../core/ports/coordination-store.ts'
 import { within } from '../../core/promises.ts'
-import type { Timeline } from '../../core/timeline.ts'
-import type { CoordinationContext } from '../coordination-context.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import { ownershipOf, type StoredOwnership } from '../records/session-record.ts'
 import { decodeWill, marked, markedAtMs } from '../records/will-record.ts'
 import { isAbsent, isAtRevision, readOnly, resultOf } from '../store/store-calls.ts'
-import type { FailureTimes, WillPublisherSource } from '../wills/due-will.ts'
+import type { FailureTimes } from '../wills/due-will.ts'
 import {
   ENDED_BY_LEADER,
   RETURN_GRACE_MS,
   willDueMs,
   type DeathRecord,
-  type LeaderDeaths,
+  type DutyContext,
 } from './leader-deaths.ts'
 import { PAGE_SIZE, type LeaderTerm } from './leader-term.ts'
-
-interface WillsContext extends Pick<CoordinationContext, 'store' | 'clock' | 'logger' | 'keys'> {
-  readonly timeline: Pick<Timeline, 'now'>
-  readonly deaths: LeaderDeaths
-  readonly willPublisher: WillPublisherSource
-}
 
 /** One pass over a dead incarnation's wills. Times are by `Timeline.now`. */
 interface Pass {
@@ -72,12 +64,12 @@ export class LeaderWills {
     leftOut: 0,
     sessionsEnded: 0,
   }
-  readonly #context: WillsContext
+  readonly #context: DutyContext
   /** The latest pass for each death record. */
   #passes = new WeakMap<DeathRecord, Pass>()
   #mayHaveFirings = true
 
-  constructor(context: WillsContext) {
+  constructor(context: DutyContext) {
     this.#context = context
   }
 

@@ -6,14 +6,12 @@
  * step is fenced by the leader's term and compares the record and the membership generation it was based on, so a node
  * that joins in between must acknowledge first.
  */
-import { errorMessage } from '../../core/errors.ts'
-import { Backoff } from '../../core/backoff.ts'
-import { LeaderTerm, TermOver } from '../leader/leader-term.ts'
+import { LeaderTerm } from '../leader/leader-term.ts'
 import type { ModeFollower } from './mode-follower.ts'
 import { judgePhase } from './mode-judgement.ts'
 import { withoutPending } from '../records/member-record.ts'
 import { decodeAck, encodeMode, type ModeAck } from '../records/mode-record.ts'
-import { isAtRevision, isTransient } from '../store/store-calls.ts'
+import { isAtRevision } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
 interface DriverContext extends Omit<CoordinationContext, 'nodeId'> {
@@ -44,7 +42,14 @@ export class ModeDriver {
     const term = new LeaderTerm(this.#context, number)
     this.#term = term
     this.#waitingFor = undefined
-    void this.#run(term)
+    void term.repeat(
+      () => this.#stepAndWait(term),
+      reason =>
+        this.#context.logger.debug('the subscription mode switch is waiting for the coordination store', {
+          event: 'subscription-mode.switch-delayed',
+          reason,
+        }),
+    )
   }
 
   end(): void {
@@ -53,29 +58,15 @@ export class ModeDriver {
     this.#wake()
   }
 
-  /** Advances mode switches until the term ends. Rejects only on a broken invariant. */
-  async #run(term: LeaderTerm): Promise<void> {
-    const { clock, random, logger, follower } = this.#context
-    const backoff = new Backoff(clock, random, 200, 3000)
-    while (!term.isOver) {
-      try {
-        const changed = new Promise<void>(resolve => (this.#wake = resolve))
-        await this.#step(term)
-        backoff.reset()
-        await term.pause(STEP_INTERVAL_MS)
-        const check = follower.record?.current && clock.schedule(CHECK_INTERVAL_MS, this.#wake)
-        await changed
-        check?.cancel()
-      } catch (error) {
-        if (error instanceof TermOver || term.isOver) return
-        if (!isTransient(error)) throw error
-        logger.debug('the subscription mode switch is waiting for the coordination store', {
-          event: 'subscription-mode.switch-delayed',
-          reason: errorMessage(error),
-        })
-        await backoff.pause()
-      }
-    }
+  /** Advances a switch if it can, then waits for a change or for the next periodic check. */
+  async #stepAndWait(term: LeaderTerm): Promise<void> {
+    const { clock, follower } = this.#context
+    const changed = new Promise<void>(resolve => (this.#wake = resolve))
+    await this.#step(term)
+    await term.pause(STEP_INTERVAL_MS)
+    const check = follower.record?.current && clock.schedule(CHECK_INTERVAL_MS, this.#wake)
+    await changed
+    check?.cancel()
   }
 
   async #step(term: LeaderTerm): Promise<void> {

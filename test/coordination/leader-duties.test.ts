@@ -7,6 +7,7 @@ import { LeaderTerm } from '../../coordination/leader/leader-term.ts'
 import { SESSION_BUCKETS } from '../../coordination/records/keys.ts'
 import { StoreRefusal } from '../../coordination/store/store-refusal.ts'
 import { LEASE_TTL_MS, SimLeaders, type SimLeader } from './support/sim-leaders.ts'
+import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 
 /** Time for the leader to act on a dead node: lease expiry, detection, the grace period and one scan of the session records. */
 const NOTICED_MS = LEASE_TTL_MS + 3000 + 3000 + 15_000
@@ -416,7 +417,7 @@ describe('LeaderDuties', () => {
         clock: cluster.clock,
         keys: cluster.keys,
       }
-      const late = new LeaderTerm({ store, clock, keys }, number)
+      const late = new LeaderTerm({ store, clock, keys, random: new SeededRandom(1) }, number)
       a.leadership.resign()
       await cluster.clock.advance(50)
       assert.equal(b.leadership.isLeading, true)
