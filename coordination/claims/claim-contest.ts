@@ -342,7 +342,8 @@ export class ClaimContest {
   /** `holder` is the incarnation that consented, if it is another node's. */
   async #swap(kind: ClaimKind, holder?: Incarnation): Promise<ClaimAnswer | ClaimRefusal> {
     const { random, clock, keys, nodeId, stats, previousWills } = this.#context
-    const { owner, modRevision, will: oldWill, latest } = this.#observation
+    const observation = this.#observation
+    const { owner, modRevision } = observation
     const startedIn = this.#context.generation()
     const self = { nodeId, ...this.#context.self() }
     const nonce = newNonce(random)
@@ -365,10 +366,7 @@ export class ClaimContest {
       request: this.#request,
       will: this.#will,
       kind,
-      owner,
-      modRevision,
-      oldWill,
-      latest,
+      observation,
       willDecision,
       dueWill,
       isSettling,

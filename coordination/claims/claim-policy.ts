@@ -6,9 +6,8 @@
  * need no state do not wait.
  */
 import { evictOldest } from '../../core/collections/evict-oldest.ts'
-import { limits } from '../../core/limits.ts'
+import { limits, NEVER_EXPIRES } from '../../core/limits.ts'
 import { incarnationName } from '../../core/ports/subscription-mode.ts'
-import { NEVER_EXPIRES } from '../../core/limits.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import { FAILOVER_GRACE_MS } from '../replication/replica-record-watcher.ts'
 import type { IncarnationRef } from '../records/keys.ts'
@@ -29,30 +28,27 @@ export interface StoredDeath {
   readonly drained: boolean
 }
 
+export interface PolicyContext {
+  readonly clock: Clock
+  readonly onOwnerLost: OwnerLostPolicy
+  /** How long to wait for a dead owner before its session state may be abandoned. */
+  readonly ownerLostGraceMs: number
+  readonly pausedWithin: (periodMs: number) => number
+}
+
 export class ClaimPolicy {
-  readonly #clock: Clock
-  readonly #onOwnerLost: OwnerLostPolicy
-  readonly #graceMs: number
-  readonly #pausedWithin: (periodMs: number) => number
+  readonly #context: PolicyContext
   #live = new Set<string>()
   /** When each incarnation was found missing, by `Clock.now`. A death record may backdate it; see `#deadForMs`. */
   readonly #noticed = new Map<string, { readonly atMs: number; readonly wasMember: boolean }>()
 
-  constructor(
-    clock: Clock,
-    onOwnerLost: OwnerLostPolicy,
-    graceMs: number,
-    pausedWithin: (periodMs: number) => number = () => 0,
-  ) {
-    this.#clock = clock
-    this.#onOwnerLost = onOwnerLost
-    this.#graceMs = graceMs
-    this.#pausedWithin = pausedWithin
+  constructor(context: PolicyContext) {
+    this.#context = context
   }
 
   onMembersChanged(members: readonly IncarnationRef[]): void {
     const live = new Set(members.map(member => incarnationName(member.nodeId, member.incarnation)))
-    for (const key of this.#live) if (!live.has(key)) this.#notice(key, this.#clock.now(), true)
+    for (const key of this.#live) if (!live.has(key)) this.#notice(key, this.#context.clock.now(), true)
     for (const key of live) this.#noticed.delete(key)
     this.#live = live
   }
@@ -68,18 +64,19 @@ export class ClaimPolicy {
   ): 'nothing-held' | 'give-up' | 'refuse' {
     if (death?.drained === true) return 'nothing-held'
     const deadForMs = this.#deadForMs(incarnationName(owner.node, owner.incarnation), death)
+    const { onOwnerLost, ownerLostGraceMs, pausedWithin } = this.#context
     // Expiry is delayed by the grace period, because nodes notice the failure at different times, and further by a pending failover.
-    const graceMs = this.#graceMs + this.#pausedWithin(deadForMs) + (isAwaited ? FAILOVER_GRACE_MS : 0)
+    const graceMs = ownerLostGraceMs + pausedWithin(deadForMs) + (isAwaited ? FAILOVER_GRACE_MS : 0)
     const isOver = owner.expiry !== NEVER_EXPIRES && deadForMs > owner.expiry * 1000 + graceMs
     if (isOver) return 'nothing-held'
     if (isAwaited) return 'refuse'
-    return this.#onOwnerLost === 'fresh' && deadForMs >= graceMs ? 'give-up' : 'refuse'
+    return onOwnerLost === 'fresh' && deadForMs >= graceMs ? 'give-up' : 'refuse'
   }
 
   /** True if this node saw the owner leave so recently that a pending failover is awaited, whatever the death record says. */
   hasJustLeft(owner: StoredOwnership): boolean {
     const noticed = this.#noticed.get(incarnationName(owner.node, owner.incarnation))
-    return noticed?.wasMember === true && this.#clock.now() - noticed.atMs < FAILOVER_GRACE_MS
+    return noticed?.wasMember === true && this.#context.clock.now() - noticed.atMs < FAILOVER_GRACE_MS
   }
 
   /** Time since the owner died: by this node's monotonic clock if it saw that happen, and otherwise by the death record. */
@@ -87,7 +84,7 @@ export class ClaimPolicy {
     const name = incarnationName(owner.node, owner.incarnation)
     const deadForMs = this.#deadForMs(name, death)
     if (death === undefined || this.#noticed.get(name)?.wasMember === true) return deadForMs
-    return Math.max(deadForMs, this.#clock.wallNow() - death.atMs)
+    return Math.max(deadForMs, this.#context.clock.wallNow() - death.atMs)
   }
 
   /**
@@ -95,9 +92,10 @@ export class ClaimPolicy {
    * period: the record uses wall clocks and may be from an earlier outage, and a wrong local clock must not expire sessions.
    */
   #deadForMs(key: string, death: StoredDeath | undefined): number {
-    const nowMs = this.#clock.now()
-    const recordedForMs = death === undefined ? 0 : Math.max(0, this.#clock.wallNow() - death.atMs)
-    if (!this.#noticed.has(key)) this.#notice(key, nowMs - Math.min(recordedForMs, this.#graceMs), false)
+    const { clock, ownerLostGraceMs } = this.#context
+    const nowMs = clock.now()
+    const recordedForMs = death === undefined ? 0 : Math.max(0, clock.wallNow() - death.atMs)
+    if (!this.#noticed.has(key)) this.#notice(key, nowMs - Math.min(recordedForMs, ownerLostGraceMs), false)
     return nowMs - (this.#noticed.get(key)?.atMs ?? nowMs)
   }
 

@@ -10,11 +10,11 @@ import type {
   CoordinationTransactionResult,
 } from '../../core/ports/coordination-store.ts'
 import { GrapevineError } from '../../core/errors.ts'
-import type { OwnedRecord } from './claim-owned.ts'
 import { toObservation } from './record-observation.ts'
 import { putOwnership } from '../records/session-record.ts'
 import { entryOf, isAtRevision, newNonce } from '../store/store-calls.ts'
 import type { ContestContext } from './claim-contest.ts'
+import type { OwnedRecord } from './owned-sessions.ts'
 
 export interface ReclaimContext extends Pick<
   ContestContext,

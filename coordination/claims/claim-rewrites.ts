@@ -10,10 +10,10 @@ import { compareTokens, type ClientId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type { CoordinationOperation, CoordinationTransaction } from '../../core/ports/coordination-store.ts'
 import { Backoff } from '../../core/backoff.ts'
-import type { OwnedRecord } from './claim-owned.ts'
 import { putOwnership, type StoredOwnership, ownershipOf } from '../records/session-record.ts'
 import { isAtRevision, readOnly } from '../store/store-calls.ts'
 import type { ContestContext } from './claim-contest.ts'
+import type { OwnedRecord } from './owned-sessions.ts'
 
 export interface RewriteContext extends Pick<
   ContestContext,

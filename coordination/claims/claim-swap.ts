@@ -4,7 +4,8 @@ import type {
   CoordinationEntry,
   CoordinationTransaction,
 } from '../../core/ports/coordination-store.ts'
-import { observationReads } from './record-observation.ts'
+import type { ClaimRequest } from '../../core/ports/session-ownership.ts'
+import { observationReads, type RecordObservation } from './record-observation.ts'
 import type { CoordinationKeys } from '../records/keys.ts'
 import {
   putOwnership,
@@ -35,21 +36,12 @@ export interface PreviousWill {
 
 export interface Swap {
   readonly self: { readonly nodeId: NodeId; readonly incarnation: Incarnation; readonly epoch: number }
-  readonly request: {
-    readonly clientId: string
-    readonly cleanStart: boolean
-    readonly expiryIntervalSeconds: number
-  }
+  readonly request: Pick<ClaimRequest, 'clientId' | 'cleanStart' | 'expiryIntervalSeconds'>
   /** The encoded will to store. */
   readonly will: Uint8Array | undefined
   readonly kind: ClaimKind
-  /** The current owner, as observed at `modRevision`. */
-  readonly owner: StoredOwnership | undefined
-  readonly modRevision: number
-  /** The owner's will as last observed; undefined if there was none or it has not been read. */
-  readonly oldWill: CoordinationEntry | undefined
-  /** See `RecordObservation.latest`. */
-  readonly latest: CoordinationEntry | undefined
+  /** The record that the swap replaces. */
+  readonly observation: RecordObservation
   readonly willDecision: WillDecision
   readonly dueWill?: PreviousWill | undefined
   /** True if an unsettled swap of this node (see `UnsettledWrites`) wrote the observed record, and this swap repeats it. */
@@ -67,13 +59,14 @@ export interface Swap {
  * On failure it reads what the next attempt needs.
  */
 export function swapTransaction(keys: CoordinationKeys, swap: Swap): CoordinationTransaction {
-  const { self, request, will, owner, modRevision, kind } = swap
+  const { self, request, will, kind, willDecision, dueWill } = swap
+  const { owner, modRevision, will: oldWill, latest } = swap.observation
   const { clientId } = request
   const recordKey = keys.session(clientId)
   const compare: CoordinationCompare[] = [isAtRevision(recordKey, modRevision)]
   const success = [putOwnership(recordKey, newRecord(swap), will !== undefined)]
   if (owner !== undefined && kind === 'dead') {
-    compare.push(...isStillDead(keys, owner, swap.latest))
+    compare.push(...isStillDead(keys, owner, latest))
     success.push({
       type: 'put',
       key: keys.lost(owner.node, owner.incarnation, clientId),
@@ -84,7 +77,6 @@ export function swapTransaction(keys: CoordinationKeys, swap: Swap): Coordinatio
   if (will !== undefined && willKey !== undefined) success.push({ type: 'put', key: willKey, value: will })
   if (owner !== undefined) {
     const key = keys.will(owner.node, owner.incarnation, clientId)
-    const { oldWill, willDecision, dueWill } = swap
     if (willDecision === 'due') {
       // Fails if the will has not been read yet, or if the leader has published it since.
       compare.push(isAtRevision(key, oldWill?.modRevision ?? 0))
@@ -93,7 +85,7 @@ export function swapTransaction(keys: CoordinationKeys, swap: Swap): Coordinatio
     } else if (key !== willKey) success.push({ type: 'delete', key })
   }
   // A swap with consent rarely fails, so it does not carry the reads of the owner's status.
-  const isStatusNeeded = kind !== 'consented' || swap.willDecision === 'due'
+  const isStatusNeeded = kind !== 'consented' || willDecision === 'due'
   return { compare, success, failure: observationReads(keys, clientId, isStatusNeeded ? owner : undefined) }
 }
 
@@ -137,7 +129,9 @@ export function firstClaim(
   }
 }
 
-function newRecord({ self, request, owner, kind, isSettling, nonce, sinceMs, user }: Swap): OwnershipRecord {
+function newRecord(swap: Swap): OwnershipRecord {
+  const { self, request, kind, isSettling, nonce, sinceMs, user } = swap
+  const { owner } = swap.observation
   const isOwn = owner?.node === self.nodeId
   const previous = isOwn ? (request.cleanStart ? undefined : cameFrom(owner)) : owner?.node
   return {

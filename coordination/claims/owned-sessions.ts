@@ -6,12 +6,31 @@
  * is not owned here (e.g. after a restart, a write of unknown outcome or an unused consent), a claim rewrites the record, which makes any
  * swap still in flight fail.
  */
-import { compareTokens, type ClientId, type FencingToken } from '../../core/ids.ts'
+import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../core/ids.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
-import type { OwnedRecord } from './claim-owned.ts'
 import { newClaimStats, type ClaimStats } from './claim-stats.ts'
 import type { OwnedSession } from './session-readback.ts'
 import { WillBudget } from '../wills/will-budget.ts'
+
+/** This node's cached view of the record of a session it owns. */
+export interface OwnedRecord {
+  readonly token: FencingToken
+  /**
+   * The record's mod revision. It equals the token's until the record is rewritten, and may be stale after a rewrite of
+   * unknown outcome.
+   */
+  modRevision: number
+  /** The expiry interval stored in the record. */
+  expirySeconds: number
+  /** True if the coordination store may hold a will for the session under this node's incarnation. */
+  hasWill: boolean
+  /** Bytes that the stored or in-flight will counts against the will budget. */
+  willBytes: number
+  /** The tag of the user that the session is bound to, if any. */
+  user?: string | undefined
+  /** The dead node that the session was taken from without a failover, if any. Its disk may have an unpublished will. */
+  takenFrom?: NodeId
+}
 
 export class OwnedSessions {
   readonly stats: ClaimStats = newClaimStats()
@@ -46,8 +65,11 @@ export class OwnedSessions {
     this.#records.set(clientId, record)
   }
 
-  /** Returns the removed entry, if any. */
-  remove(clientId: ClientId): OwnedRecord | undefined {
+  /**
+   * Gives a session up, and returns its entry, if any. The session is owned here again only after a new claim, which makes the swap of a
+   * node that is taking it over fail.
+   */
+  release(clientId: ClientId): OwnedRecord | undefined {
     const record = this.#records.get(clientId)
     this.#records.delete(clientId)
     this.willBudget.refund(clientId, record?.willBytes ?? 0)
@@ -59,13 +81,5 @@ export class OwnedSessions {
     if (this.claiming.has(clientId)) return false
     const record = this.#records.get(clientId)
     return record === undefined || compareTokens(record.token, token) === 0
-  }
-
-  /**
-   * Gives a session up for a takeover. The session is owned here again only after a new claim, which makes the
-   * other node's swap fail.
-   */
-  release(clientId: ClientId): void {
-    this.remove(clientId)
   }
 }

@@ -21,8 +21,7 @@ import type {
 import { ClaimSlots } from './claim-slots.ts'
 import { ClaimBatcher } from './claim-batcher.ts'
 import { ClaimContest, type ContestContext, type UnsettledWrites } from './claim-contest.ts'
-import type { OwnedRecord } from './claim-owned.ts'
-import { ClaimPolicy, type OwnerLostPolicy } from './claim-policy.ts'
+import { ClaimPolicy, type PolicyContext } from './claim-policy.ts'
 import { reclaim } from './claim-reclaim.ts'
 import { ClaimRewrites } from './claim-rewrites.ts'
 import { countWrites, type ClaimStats } from './claim-stats.ts'
@@ -31,7 +30,7 @@ import { OwnRecordScan } from './own-record-scan.ts'
 import type { StoredOwnership } from '../records/session-record.ts'
 import type { Membership } from '../members/membership.ts'
 import type { Presence } from '../members/presence.ts'
-import type { OwnedSessions } from './owned-sessions.ts'
+import type { OwnedSessions, OwnedRecord } from './owned-sessions.ts'
 import type { OwnedSession } from './session-readback.ts'
 import { SessionReleases, type Release } from './session-releases.ts'
 import { newNonce } from '../store/store-calls.ts'
@@ -42,22 +41,20 @@ import { PreviousWills } from '../wills/previous-will.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
 interface ClaimsContext
-  extends CoordinationContext, Pick<ContestContext, 'ask' | 'isStaged' | 'mayTakeFrom' | 'isNearlyFull'> {
+  extends
+    CoordinationContext,
+    PolicyContext,
+    Pick<
+      ContestContext,
+      'ask' | 'isStaged' | 'mayTakeFrom' | 'isNearlyFull' | 'isAwaitingOwners' | 'failureStatusOf'
+    > {
   readonly owned: OwnedSessions
   readonly held: SessionHolder
   readonly presence: Pick<Presence, 'isActive' | 'generation'>
   readonly membership: Pick<Membership, 'isLive' | 'withPending'>
   readonly willPublisher: WillPublisherSource
-  readonly onOwnerLost: OwnerLostPolicy
-  /** How long to wait for a dead owner before its session state may be abandoned. Claims that need no state do not wait. */
-  readonly ownerLostGraceMs: number
-  readonly pausedWithin: Presence['pausedWithin']
   /** True if the store was replaced so recently that owners may not have reclaimed their sessions. */
   readonly isSettling: () => boolean
-  /** True while waiting for nodes that may own sessions whose records were lost when the store was replaced. */
-  readonly isAwaitingOwners: () => boolean
-  /** Status of an unregistered node: retired, or awaiting failover. */
-  readonly failureStatusOf: ContestContext['failureStatusOf']
   /** True if the link to the node is up. */
   readonly isLinked: (nodeId: NodeId) => boolean
 }
@@ -89,12 +86,12 @@ export class SessionClaims {
   #self: { readonly incarnation: Incarnation; readonly epoch: number } = { incarnation: 0, epoch: 0 }
 
   constructor(context: ClaimsContext) {
-    const { clock, keys, nodeId, presence, membership, onOwnerLost, ownerLostGraceMs } = context
+    const { clock, keys, nodeId, presence, membership } = context
     this.#context = context
     this.#owned = context.owned
     this.#held = context.held
     this.stats = context.owned.stats
-    this.#policy = new ClaimPolicy(clock, onOwnerLost, ownerLostGraceMs, context.pausedWithin)
+    this.#policy = new ClaimPolicy(context)
     const self = (): { readonly incarnation: Incarnation; readonly epoch: number } => this.#self
     const memberKey = (): string => keys.member(nodeId, this.#self.incarnation)
     const { stats } = this
@@ -125,7 +122,7 @@ export class SessionClaims {
       ...this.#contest,
       owned: clientId => this.#owned.get(clientId),
     })
-    this.#releases = new SessionReleases(context, keys)
+    this.#releases = new SessionReleases(context)
     this.wills = new StoredWills({ ...context, self, rewrites: this.#rewrites })
     this.#scan = new OwnRecordScan({
       ...context,
@@ -250,7 +247,7 @@ export class SessionClaims {
   release(clientId: ClientId, token: FencingToken): void {
     const owned = this.#owned.get(clientId)
     if (owned !== undefined && compareTokens(owned.token, token) !== 0) return
-    this.#owned.remove(clientId)
+    this.#owned.release(clientId)
     this.#addRelease(clientId, this.#releaseOf(clientId, token, owned))
   }
 
@@ -265,7 +262,7 @@ export class SessionClaims {
   /** Drops sessions that other nodes have taken over or ended. */
   surrender(clientIds: readonly ClientId[]): void {
     for (const clientId of clientIds) {
-      const owned = this.#owned.remove(clientId)
+      const owned = this.#owned.release(clientId)
       this.#held.surrender(clientId)
       if (owned?.hasWill !== true) continue
       // This node no longer owns the record, but must still delete its own will key.

@@ -1,8 +1,5 @@
 import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../core/ids.ts'
-import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
 import type { StagedOrigin } from '../../core/ports/storage/session-journal.ts'
-import type { Random } from '../../core/ports/random.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
 import {
   encodeOwnership,
   type OwnershipOrigin,
@@ -11,6 +8,7 @@ import {
 } from '../records/session-record.ts'
 import { isAtRevision, newNonce, readOnly, resultOf } from '../store/store-calls.ts'
 import { OPERATIONS_MAX } from './claim-batcher.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
 /**
  * Outcome of an outgoing migration. `kept`: the ownership record names this node, and a claimant's compare-and-swap that is still in flight
@@ -25,9 +23,7 @@ const RESUMED_ORIGINS: ReadonlySet<OwnershipOrigin> = new Set(['moved', 'reconne
 
 type Lookup = StoredOwnership | undefined | 'unknown'
 
-interface OutcomePorts {
-  readonly store: CoordinationStore
-  readonly random: Random
+export interface OutcomesContext extends Pick<CoordinationContext, 'store' | 'random' | 'keys' | 'nodeId'> {
   /** True while records may be missing or stale because the store was replaced. If omitted, always false. */
   readonly isSettling?: () => boolean
   /** The nodes that are waited for because they have not reclaimed their sessions in a replaced store. If omitted, none. */
@@ -42,53 +38,45 @@ interface OutcomePorts {
  * nodes have had time to reclaim their sessions. A node that is down may still own the session after that.
  */
 export class SessionOutcomes {
-  readonly #ports: OutcomePorts
-  readonly #keys: CoordinationKeys
-  readonly #nodeId: NodeId
+  readonly #context: OutcomesContext
   /** The lookups of the request in flight, followed by those that wait for the next. */
   readonly #lookups: { readonly clientId: ClientId; readonly resolve: (found: Lookup) => void }[] = []
 
-  constructor(ports: OutcomePorts, keys: CoordinationKeys, nodeId: NodeId) {
-    this.#ports = ports
-    this.#keys = keys
-    this.#nodeId = nodeId
+  constructor(context: OutcomesContext) {
+    this.#context = context
   }
 
   /** Tries to revoke this node's consent to a takeover by `to` by rewriting the record. Returns the migration's outcome; never rejects. */
   async settle(clientId: ClientId, token: FencingToken, to: NodeId): Promise<MigrationOutcome> {
+    const { store, random, keys, nodeId, isSettling, awaitedOwners } = this.#context
     const record = await this.#read(clientId)
     if (record === 'unknown') return { outcome: 'unknown' }
-    if (record?.node !== this.#nodeId || compareTokens(record.token, token) !== 0)
-      return outcomeOf(record, this.#nodeId)
-    if (this.#ports.awaitedOwners?.().includes(to) === true) return { outcome: 'unknown' }
-    const value = encodeOwnership({
-      ...record,
-      tokenRevision: token.revision,
-      nonce: newNonce(this.#ports.random),
-    })
-    const key = this.#keys.session(clientId)
-    const written = await this.#ports.store.transact({
+    if (record?.node !== nodeId || compareTokens(record.token, token) !== 0) return outcomeOf(record, nodeId)
+    if (awaitedOwners?.().includes(to) === true) return { outcome: 'unknown' }
+    const value = encodeOwnership({ ...record, tokenRevision: token.revision, nonce: newNonce(random) })
+    const key = keys.session(clientId)
+    const written = await store.transact({
       compare: [isAtRevision(key, record.modRevision)],
       success: [{ type: 'put', key, value }],
       failure: [{ type: 'get', key }],
     })
-    if (written.outcome !== 'done' || this.#ports.isSettling?.() === true) return { outcome: 'unknown' }
+    if (written.outcome !== 'done' || isSettling?.() === true) return { outcome: 'unknown' }
     if (written.result.succeeded) return { outcome: 'kept' }
-    return outcomeOf(ownershipOf(written.result.results[0]), this.#nodeId)
+    return outcomeOf(ownershipOf(written.result.results[0]), nodeId)
   }
 
   /** Reads the current owner without writing. Never returns `kept`. */
   async find(clientId: ClientId): Promise<MigrationOutcome> {
     const record = await this.#read(clientId)
-    return record === 'unknown' ? { outcome: 'unknown' } : outcomeOf(record, this.#nodeId)
+    return record === 'unknown' ? { outcome: 'unknown' } : outcomeOf(record, this.#context.nodeId)
   }
 
   /** Returns this node's token for a staged session if the record shows it migrated here from `from`. May reject. */
   async tokenOfStaged(clientId: ClientId, from: StagedOrigin): Promise<FencingToken | undefined> {
-    const outcome = await this.#ports.store.transact(readOnly([this.#keys.session(clientId)]))
+    const { store, keys, nodeId } = this.#context
+    const outcome = await store.transact(readOnly([keys.session(clientId)]))
     const record = ownershipOf(resultOf(outcome).results[0])
-    const isOwn =
-      record?.node === this.#nodeId && RESUMED_ORIGINS.has(record.how) && record.from === from.nodeId
+    const isOwn = record?.node === nodeId && RESUMED_ORIGINS.has(record.how) && record.from === from.nodeId
     return isOwn && compareTokens(record.token, from.token) > 0 ? record.token : undefined
   }
 
@@ -100,16 +88,16 @@ export class SessionOutcomes {
 
   /** One request at a time: thousands of migrations can time out together, and must not delay lease renewals. */
   async #readBatches(): Promise<void> {
-    const { store, isSettling, awaitedOwners } = this.#ports
+    const { store, keys, isSettling, awaitedOwners } = this.#context
     while (this.#lookups.length > 0) {
-      const keys = this.#lookups.slice(0, OPERATIONS_MAX).map(({ clientId }) => this.#keys.session(clientId))
-      const outcome = await store.transact(readOnly(keys))
+      const batch = this.#lookups.slice(0, OPERATIONS_MAX).map(({ clientId }) => keys.session(clientId))
+      const outcome = await store.transact(readOnly(batch))
       if (outcome.outcome !== 'done' || isSettling?.() === true) {
         for (const { resolve } of this.#lookups.splice(0)) resolve('unknown')
         return
       }
       const missing = (awaitedOwners?.().length ?? 0) > 0 ? 'unknown' : undefined
-      for (const [index, { resolve }] of this.#lookups.splice(0, keys.length).entries())
+      for (const [index, { resolve }] of this.#lookups.splice(0, batch.length).entries())
         resolve(ownershipOf(outcome.result.results[index]) ?? missing)
     }
   }

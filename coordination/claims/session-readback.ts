@@ -1,3 +1,4 @@
+import { batches } from '../../core/collections/batches.ts'
 import { compareTokens, type ClientId, type FencingToken } from '../../core/ids.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import { limits } from '../../core/limits.ts'
@@ -55,7 +56,8 @@ export async function readBack(
   const successors = new Map<ClientId, StoredOwnership>()
   const renewed: OwnedSession[] = []
   let hasRegressed = false
-  await forEachConcurrently(pagesOf(sessions), CONCURRENT_READS, async page => {
+  const pages = batches(sessions, PAGE_SESSIONS, Infinity, () => 0)
+  await forEachConcurrently(pages, CONCURRENT_READS, async page => {
     if (await areUnchanged(context, page)) return
     const tokens = page.map(({ token }) => token) // a session that is claimed during the read gets a newer one
     const records = await readRecords(context, page)
@@ -76,16 +78,6 @@ export async function readBack(
     })
   })
   return { superseded, successors, renewed, hasRegressed }
-}
-
-function* pagesOf(sessions: Iterable<OwnedSession>): Generator<OwnedSession[], void> {
-  let page: OwnedSession[] = []
-  for (const session of sessions) {
-    if (page.push(session) < PAGE_SESSIONS) continue
-    yield page
-    page = []
-  }
-  if (page.length > 0) yield page
 }
 
 /**

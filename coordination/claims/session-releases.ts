@@ -7,17 +7,14 @@
  */
 import { compareTokens, type ClientId, type FencingToken } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
-import type { Clock } from '../../core/ports/clock.ts'
 import type {
   CoordinationOperation,
   CoordinationOperationResult,
-  CoordinationStore,
 } from '../../core/ports/coordination-store.ts'
-import type { Random } from '../../core/ports/random.ts'
 import { Backoff, pause } from '../../core/backoff.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
 import { ownershipOf } from '../records/session-record.ts'
 import { entryOf, isAtRevision } from '../store/store-calls.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
 export interface Release {
   readonly token: FencingToken
@@ -36,31 +33,22 @@ const CLOSE_MS = 2000
 /** Interval at which postponed deletes are reconsidered. */
 const POSTPONED_MS = 500
 
-interface ReleasesContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly random: Random
-  readonly isAwaitingOwners?: () => boolean
+interface ReleasesContext extends Pick<CoordinationContext, 'store' | 'clock' | 'random' | 'keys'> {
+  readonly isAwaitingOwners: () => boolean
 }
 
 export class SessionReleases {
-  readonly #store: CoordinationStore
-  readonly #clock: Clock
+  readonly #context: ReleasesContext
   readonly #backoff: Backoff
-  readonly #keys: CoordinationKeys
-  readonly #isAwaitingOwners: (() => boolean) | undefined
   readonly #waiting = new Map<ClientId, Release>()
   #inFlight: ReadonlyMap<ClientId, Release> = new Map()
   #batchDone: Promise<void> = Promise.resolve()
   #isRunning = false
   #isClosed = false
 
-  constructor({ store, clock, random, isAwaitingOwners }: ReleasesContext, keys: CoordinationKeys) {
-    this.#store = store
-    this.#clock = clock
-    this.#backoff = new Backoff(clock, random, 100, 5000)
-    this.#keys = keys
-    this.#isAwaitingOwners = isAwaitingOwners
+  constructor(context: ReleasesContext) {
+    this.#context = context
+    this.#backoff = new Backoff(context.clock, context.random, 100, 5000)
   }
 
   /** Deletes the record now or schedules its deletion. Returns false, leaving the record in place, if too many releases are pending. */
@@ -99,8 +87,8 @@ export class SessionReleases {
   async close(): Promise<void> {
     this.#isClosed = true
     await this.#batchDone
-    const endMs = this.#clock.now() + CLOSE_MS
-    while (this.#waiting.size > 0 && this.#clock.now() < endMs) {
+    const endMs = this.#context.clock.now() + CLOSE_MS
+    while (this.#waiting.size > 0 && this.#context.clock.now() < endMs) {
       if (!(await this.#sendBatch())) break
     }
     this.#waiting.clear()
@@ -109,19 +97,19 @@ export class SessionReleases {
   /** Tries to delete synchronously, which needs a store that supports it and a session without a stored will. Returns true on success. */
   #deleteAtOnce(clientId: ClientId, { modRevision, willKey }: Release): boolean {
     if (willKey !== undefined || this.#inFlight.has(clientId)) return false
-    const key = this.#keys.session(clientId)
+    const key = this.#context.keys.session(clientId)
     const compare = [isAtRevision(key, modRevision)]
     const transaction = { compare, success: [{ type: 'delete', key }], failure: [] } as const
-    return this.#store.transactAtOnce?.(transaction)?.succeeded === true
+    return this.#context.store.transactAtOnce?.(transaction)?.succeeded === true
   }
 
   /** Sends batches of deletes until none is pending. Never rejects. */
   async #run(): Promise<void> {
     this.#isRunning = true
-    await pause(this.#clock, DELAY_MS)
+    await pause(this.#context.clock, DELAY_MS)
     while (this.#waiting.size > 0 && !this.#isClosed) {
       if (this.#isPostponed) {
-        await pause(this.#clock, POSTPONED_MS)
+        await pause(this.#context.clock, POSTPONED_MS)
         continue
       }
       const batch = this.#sendBatch()
@@ -137,8 +125,7 @@ export class SessionReleases {
    * stored will, or if the backlog is long.
    */
   get #isPostponed(): boolean {
-    if (this.#isAwaitingOwners?.() !== true || this.#waiting.size >= limits.releasesWaitingMax / 2)
-      return false
+    if (!this.#context.isAwaitingOwners() || this.#waiting.size >= limits.releasesWaitingMax / 2) return false
     return [...this.#waiting.values()].every(({ willKey }) => willKey === undefined)
   }
 
@@ -147,7 +134,7 @@ export class SessionReleases {
     const batch = this.#take()
     this.#inFlight = batch
     const success = Array.from(batch, ([clientId, release]) => this.#guardedDelete(clientId, release))
-    const outcome = await this.#store.transact({ compare: [], success, failure: [] })
+    const outcome = await this.#context.store.transact({ compare: [], success, failure: [] })
     this.#inFlight = new Map()
     const entries = [...batch]
     if (outcome.outcome === 'done') {
@@ -178,7 +165,7 @@ export class SessionReleases {
         transaction: { compare, success: [{ type: 'delete', key: willKey }], failure: [] },
       }
     }
-    const recordKey = this.#keys.session(clientId)
+    const recordKey = this.#context.keys.session(clientId)
     const keys = willKey === undefined ? [recordKey] : [recordKey, willKey]
     return {
       type: 'transaction',
@@ -204,7 +191,7 @@ export class SessionReleases {
     const will = entryOf(answer.result.results[1])
     if (will === undefined) return
     const isClaimedAgain =
-      record !== undefined && this.#keys.will(record.node, record.incarnation, clientId) === will.key
+      record !== undefined && this.#context.keys.will(record.node, record.incarnation, clientId) === will.key
     const isNextWill = isClaimedAgain && will.modRevision >= record.token.revision
     if (!isNextWill) this.#addAgain(clientId, { ...release, willRevision: will.modRevision })
   }

@@ -13,7 +13,7 @@ import type { ArrivingTails, SessionPorts } from '../../core/ports/session-owner
 import type { Timeline } from '../../core/timeline.ts'
 import type { SessionChannel } from './session-channel.ts'
 import type { OwnedSessions } from '../claims/owned-sessions.ts'
-import { SessionOutcomes } from '../claims/session-outcome.ts'
+import { SessionOutcomes, type OutcomesContext } from '../claims/session-outcome.ts'
 import { PartReader } from '../records/part-reader.ts'
 import { TransferClaimant, type ConsentAnswer } from './session-transfer-claimant.ts'
 import { TransferOwner } from './session-transfer-owner.ts'
@@ -21,7 +21,7 @@ import { COMPLETE_WITH_JOIN, TAIL_BYTE, tailEnds } from './session-transfer-tail
 import { isCount, type Fields } from '../records/json-record.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
-export interface TransferContext extends Omit<CoordinationContext, 'logger'> {
+export interface TransferContext extends Omit<CoordinationContext, 'logger'>, OutcomesContext {
   readonly transport: PeerTransport
   readonly channel: SessionChannel
   readonly timeline: Pick<Timeline, 'now'>
@@ -32,10 +32,6 @@ export interface TransferContext extends Omit<CoordinationContext, 'logger'> {
   lastJoin(): FencingToken
   /** True if this node has seen every member that had joined by that epoch and revision. */
   hasSeen(join: FencingToken): boolean
-  /** True while records may be missing or stale because the store was replaced; see `SessionOutcomes`. */
-  readonly isSettling?: () => boolean
-  /** The nodes that are waited for because they have not reclaimed their sessions in a replaced store; see `SessionOutcomes`. */
-  readonly awaitedOwners?: () => readonly NodeId[]
 }
 
 /** An incoming session whose state an earlier incarnation stored, in full or in part, but did not activate. */
@@ -81,7 +77,7 @@ export class SessionTransfer {
     this.#context = context
     this.#tails = sessions.tails
     this.#held = sessions.held
-    this.outcomes = new SessionOutcomes(context, context.keys, context.nodeId)
+    this.outcomes = new SessionOutcomes(context)
     this.#claimant = new TransferClaimant({ channel, clock, timeline }, sessions.arrivals)
     this.#owner = new TransferOwner(
       {

@@ -2,9 +2,8 @@
 import type { ClientId, FencingToken } from '../../core/ids.ts'
 import type { SessionHolder } from '../../core/ports/session-ownership.ts'
 import type { WillRecord } from '../../core/ports/storage/session-journal.ts'
-import type { OwnedRecord } from '../claims/claim-owned.ts'
 import type { ClaimRewrites, RewriteContext } from '../claims/claim-rewrites.ts'
-import type { OwnedSessions } from '../claims/owned-sessions.ts'
+import type { OwnedSessions, OwnedRecord } from '../claims/owned-sessions.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 import { markedAtMs } from '../records/will-record.ts'
 
