@@ -88,7 +88,7 @@ export class ClusterOwnership implements SessionOwnership {
     }
     const transfer = (this.transfer = new SessionTransfer(shared, owned, sessions))
     const handoff = (this.handoff = new SessionHandoff(shared, transfer))
-    this.#handoffOwner = new HandoffOwner(shared, transfer, owned, held)
+    this.#handoffOwner = new HandoffOwner({ ...shared, transfer })
     const claims = (this.claims = new SessionClaims({
       ...shared,
       ownerLostGraceMs: leaseTtlMs,
@@ -97,7 +97,7 @@ export class ClusterOwnership implements SessionOwnership {
       isNearlyFull: () => storeSize?.isNearQuota() ?? false,
       isAwaitingOwners: () => awaitedOwners().length > 0,
       isLinked: node => transport.isUp(node),
-      isStaged: clientId => transfer.isStaged(clientId),
+      isStaged: clientId => transfer.claimant.isStaged(clientId),
       ask: (...request) => handoff.ask(...request),
     }))
     transport.addPeerListener({ onPeerUp: () => claims.reviewWaits(), onPeerDown: () => undefined })
@@ -112,13 +112,13 @@ export class ClusterOwnership implements SessionOwnership {
     if (answer.status === 'claimed' && expiryIntervalSeconds > 0) this.#context.epoch.noteClaim(answer.token)
     if (answer.status === 'claimed' && answer.isTransferred) this.transfer.taken(clientId)
     // Keep the staged state if a write of a refused claim may have made this node the session's owner, or still may.
-    else if (!this.claims.isUnsettled(clientId)) this.transfer.discardStaged(clientId)
+    else if (!this.claims.isUnsettled(clientId)) this.transfer.claimant.discard(clientId)
     return answer
   }
 
   /** Implements `SessionOwnership.claimAtOnce`. */
   claimAtOnce(request: ClaimRequest): FencingToken | undefined {
-    return this.transfer.isStaged(request.clientId) ? undefined : this.claims.claimAtOnce(request)
+    return this.transfer.claimant.isStaged(request.clientId) ? undefined : this.claims.claimAtOnce(request)
   }
 
   mayAcknowledge(): boolean {
@@ -199,7 +199,7 @@ export class ClusterOwnership implements SessionOwnership {
    * without a link send through the coordination store. Call after loading the stored and staged sessions and starting the transport.
    */
   resumeMigrations(): void {
-    this.transfer.resume()
+    this.transfer.owner.resume()
     this.#handoffOwner.start(this.#context.registration.incarnation)
   }
 

@@ -32,14 +32,8 @@ export type HandoffAnswer = (typeof ANSWERS)[number]
 /** A request lists at most this many linked nodes. */
 const REACHES_MAX = 64
 
-export function encodeHandoffRequest({
-  clientId,
-  token,
-  cleanStart,
-  reaches,
-  ageMs,
-  canConfirm,
-}: HandoffRequest): Uint8Array {
+export function encodeHandoffRequest(request: HandoffRequest): Uint8Array {
+  const { clientId, token, cleanStart, reaches, ageMs, canConfirm } = request
   const { epoch, revision } = token
   // The first nodes of a long list are the workers of a few machines, which the owner may not reach.
   const step = Math.ceil(reaches.length / REACHES_MAX)

@@ -24,10 +24,11 @@ import type { HandoffContext } from './session-handoff.ts'
 import type { SessionTransfer } from './session-transfer.ts'
 import { isAtRevision, isPresent } from '../store/store-calls.ts'
 
-type OwnerTransfer = Pick<SessionTransfer, 'challenge' | 'consentClean' | 'isStaged' | 'offer'>
-
 interface OwnerContext extends HandoffContext {
   readonly logger: Logger
+  readonly transfer: SessionTransfer
+  readonly owned: Pick<OwnedSessions, 'mayRelease'>
+  readonly held: Pick<SessionHolder, 'expiryOf'>
 }
 
 /** Maximum number of relay nodes to which a session is offered before the handoff request is refused. */
@@ -35,23 +36,12 @@ const OFFERS_MAX = 2
 
 export class HandoffOwner {
   readonly #context: OwnerContext
-  readonly #transfer: OwnerTransfer
-  readonly #owned: Pick<OwnedSessions, 'mayRelease'>
-  readonly #held: Pick<SessionHolder, 'expiryOf'>
   /** Keys of the requests being answered. */
   readonly #inProgress = new Set<string>()
   #watch: CoordinationWatch | undefined
 
-  constructor(
-    context: OwnerContext,
-    transfer: OwnerTransfer,
-    owned: Pick<OwnedSessions, 'mayRelease'>,
-    held: Pick<SessionHolder, 'expiryOf'>,
-  ) {
+  constructor(context: OwnerContext) {
     this.#context = context
-    this.#transfer = transfer
-    this.#owned = owned
-    this.#held = held
   }
 
   /** Starts answering handoff requests addressed to this incarnation. */
@@ -108,18 +98,19 @@ export class HandoffOwner {
   }
 
   async #decide(request: HandoffRequest, claimant: NodeId): Promise<HandoffAnswer> {
+    const { clock, transfer, owned, held } = this.#context
     const { clientId, token, cleanStart, reaches, ageMs = 0 } = request
-    if (!this.#owned.mayRelease(clientId, token)) return 'retry'
-    const challenge = this.#transfer.challenge(claimant, request)
+    if (!owned.mayRelease(clientId, token)) return 'retry'
+    const challenge = transfer.challenge(claimant, request)
     if (challenge !== undefined) return challenge
     // This node may already own a staged session. `expiryOf` does not see one, so the code below would consent without sending its state.
-    if (!cleanStart && this.#transfer.isStaged(clientId)) return 'retry'
-    const expirySeconds = this.#held.expiryOf(clientId) ?? 0
-    if (cleanStart || expirySeconds === 0) return this.#transfer.consentClean(clientId, token, claimant)
+    if (!cleanStart && transfer.claimant.isStaged(clientId)) return 'retry'
+    const expirySeconds = held.expiryOf(clientId) ?? 0
+    if (cleanStart || expirySeconds === 0) return transfer.owner.consentClean(clientId, token, claimant)
     if (this.#inProgress.size > limits.handoffsInFlightMax) return 'refused'
-    const connectAtMs = this.#context.clock.now() - ageMs
+    const connectAtMs = clock.now() - ageMs
     for (const nodeId of this.#relayNodes(clientId, reaches, claimant)) {
-      if (await this.#transfer.offer(clientId, nodeId, expirySeconds, connectAtMs)) return 'moved'
+      if (await transfer.offer(clientId, nodeId, expirySeconds, connectAtMs)) return 'moved'
     }
     return 'refused'
   }

@@ -164,7 +164,10 @@ export class TransferClaimant {
     )
   }
 
-  /** Discards the staged state after a claim that did not use it, or before a new request. */
+  /**
+   * Discards the staged state before a new request, or after a claim that did not use it. Do not call it if a write of a refused claim may
+   * have made this node the owner, or still may.
+   */
   discard(clientId: ClientId): void {
     if (this.#staged.delete(clientId)) this.#arrivals.discard(clientId)
   }

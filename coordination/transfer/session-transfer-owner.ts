@@ -8,7 +8,7 @@
  */
 import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
-import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { Timer } from '../../core/ports/clock.ts'
 import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { SessionPart } from '../../core/ports/storage/session-journal.ts'
 import type {
@@ -17,10 +17,7 @@ import type {
   SessionPorts,
   SessionSnapshot,
 } from '../../core/ports/session-ownership.ts'
-import type { Timeline } from '../../core/timeline.ts'
-import type { SessionChannel } from './session-channel.ts'
 import type { OwnedSessions } from '../claims/owned-sessions.ts'
-import type { SessionOutcomes } from '../claims/session-outcome.ts'
 import { PartWriter } from '../records/part-writer.ts'
 import { SNAPSHOT_BYTE } from './session-transfer-claimant.ts'
 import { migrationTimeout, timeoutFactor } from './migration-timeouts.ts'
@@ -29,6 +26,7 @@ import { isJoin, TransferTail, type TailPorts } from './session-transfer-tail.ts
 import { isCount, type Fields } from '../records/json-record.ts'
 
 type Consent = 'consent' | 'retry'
+type OwnerPorts = TailPorts & { readonly transport: PeerTransport }
 
 interface Migration {
   readonly clientId: ClientId
@@ -54,47 +52,37 @@ const RETRY_MS = 1000
 const FRAMES_PER_TURN = 16
 
 export class TransferOwner {
-  readonly #channel: SessionChannel
-  readonly #transport: PeerTransport
-  readonly #clock: Clock
-  readonly #timeline: Pick<Timeline, 'now'>
-  readonly #outcomes: SessionOutcomes
+  readonly #ports: OwnerPorts
   readonly #owned: OwnedSessions
   readonly #held: SessionHolder
   readonly #departures: DepartingSessions
   readonly #migrations = new Map<ClientId, Migration>()
   readonly #tails = new Map<ClientId, TransferTail>()
-  readonly #tailPorts: TailPorts
   #isClosed = false
 
   constructor(
-    ports: Omit<TailPorts, 'turns' | 'timeoutFactor' | 'done'> & { readonly transport: PeerTransport },
+    ports: Omit<OwnerPorts, 'turns' | 'timeoutFactor' | 'done'>,
     owned: OwnedSessions,
     { held, departures }: Pick<SessionPorts, 'held' | 'departures'>,
   ) {
-    this.#channel = ports.channel
-    this.#transport = ports.transport
-    this.#clock = ports.clock
-    this.#timeline = ports.timeline
-    this.#outcomes = ports.outcomes
     this.#owned = owned
     this.#held = held
     this.#departures = departures
-    this.#tailPorts = {
+    this.#ports = {
       ...ports,
       turns: new TailTurns(),
       timeoutFactor: () => timeoutFactor(this.#count()),
       done: clientId => this.#tails.delete(clientId),
     }
-    this.#channel.onType('moved', (from, fields) => this.#onMoved(from, fields))
-    this.#channel.onType('routed', (from, fields) => this.#onRouted(from, fields))
-    this.#channel.onType('tail-answer', (from, fields) => this.#onTailAnswer(from, fields))
-    this.#transport.onDrain((nodeId, channel) => {
+    ports.channel.onType('moved', (from, fields) => this.#onMoved(from, fields))
+    ports.channel.onType('routed', (from, fields) => this.#onRouted(from, fields))
+    ports.channel.onType('tail-answer', (from, fields) => this.#onTailAnswer(from, fields))
+    ports.transport.onDrain((nodeId, channel) => {
       if (channel === 'session') this.#onDrain(nodeId)
     })
   }
 
-  /** Resumes the migrations that an earlier incarnation left unfinished, under their stored tokens. */
+  /** Resumes the migrations that an earlier incarnation left unfinished, under their stored tokens. Call after joining. */
   resume(): void {
     for (const { clientId, token, departure } of this.#held.leaving()) {
       const move = this.#newMigration(clientId, token, departure.to, 0, departure.nextPosition)
@@ -159,7 +147,7 @@ export class TransferOwner {
 
   /** Answers a session request. If the answer cannot be sent, the claimant's request fails as `unreachable`. */
   #answer(nodeId: NodeId, id: number, answer: Consent): void {
-    this.#channel.send(nodeId, { type: 'answer', id, answer })
+    this.#ports.channel.send(nodeId, { type: 'answer', id, answer })
   }
 
   #newMigration(
@@ -170,8 +158,8 @@ export class TransferOwner {
     position: number,
   ): Migration {
     this.#migrations.get(clientId)?.timer.cancel()
-    const writer = new PartWriter(this.#timeline.now())
-    const timer = migrationTimeout(this.#clock, FREEZE_MS, this.#count, () => this.#resolve(move))
+    const writer = new PartWriter(this.#ports.timeline.now())
+    const timer = migrationTimeout(this.#ports.clock, FREEZE_MS, this.#count, () => this.#resolve(move))
     const move: Migration = {
       clientId,
       token,
@@ -199,7 +187,7 @@ export class TransferOwner {
   #wait(move: Migration, phase: Migration['phase'], delayMs: number): void {
     move.timer.cancel()
     move.phase = phase
-    move.timer = migrationTimeout(this.#clock, delayMs, this.#count, () => this.#resolve(move))
+    move.timer = migrationTimeout(this.#ports.clock, delayMs, this.#count, () => this.#resolve(move))
   }
 
   #onFrozen(move: Migration, { session, parts }: SessionSnapshot): void {
@@ -215,7 +203,7 @@ export class TransferOwner {
   }
 
   #beginFrame({ writer, requestId, frames }: Migration): void {
-    writer.clear(this.#timeline.now()) // remaining expiry is counted from when the frame is built
+    writer.clear(this.#ports.timeline.now()) // remaining expiry is counted from when the frame is built
     writer.uint8(SNAPSHOT_BYTE)
     writer.double(requestId)
     writer.uint32(frames)
@@ -228,9 +216,9 @@ export class TransferOwner {
       if (this.#migrations.get(move.clientId) !== move || move.phase !== 'sending') return
       const isLast = move.isBlocked ? move.parts === undefined : this.#fillFrame(move)
       if (isLast) move.writer.patch(LAST_FLAG_AT, 1, 1)
-      move.isBlocked = !this.#channel.sendParts(move.to, move.writer)
+      move.isBlocked = !this.#ports.channel.sendParts(move.to, move.writer)
       if (move.isBlocked) {
-        if (!this.#transport.isUp(move.to)) this.#resolve(move)
+        if (!this.#ports.transport.isUp(move.to)) this.#resolve(move)
         return // otherwise `#onDrain` resumes sending
       }
       move.frames++
@@ -240,7 +228,7 @@ export class TransferOwner {
       }
       this.#beginFrame(move)
     }
-    this.#clock.defer(() => this.#send(move))
+    this.#ports.clock.defer(() => this.#send(move))
   }
 
   /** Appends session parts to the current snapshot frame. Returns true if no parts remain. */
@@ -287,7 +275,7 @@ export class TransferOwner {
     if (!this.#departures.isLeaving(move.clientId, move.token)) return
     this.#tails.get(move.clientId)?.close()
     const { clientId, token, position } = move
-    const tail = new TransferTail(this.#tailPorts, this.#departures, { clientId, token, position }, to)
+    const tail = new TransferTail(this.#ports, this.#departures, { clientId, token, position }, to)
     this.#tails.set(clientId, tail)
     tail.run()
   }
@@ -296,7 +284,7 @@ export class TransferOwner {
   #resolve(move: Migration): void {
     if (move.phase === 'freezing') this.#answer(move.to, move.requestId, 'retry')
     this.#wait(move, 'resolving', RETRY_MS * 10)
-    void this.#outcomes.settle(move.clientId, move.token, move.to).then(outcome => {
+    void this.#ports.outcomes.settle(move.clientId, move.token, move.to).then(outcome => {
       if (this.#migrations.get(move.clientId) !== move) return
       if (!this.#departures.isLeaving(move.clientId, move.token)) {
         this.#drop(move)

@@ -14,6 +14,7 @@ import type { Timeline } from '../../core/timeline.ts'
 import type { SessionChannel } from './session-channel.ts'
 import type { OwnedSessions } from '../claims/owned-sessions.ts'
 import { SessionOutcomes, type OutcomesContext } from '../claims/session-outcome.ts'
+import type { HandoffRequest } from '../records/handoff-record.ts'
 import { PartReader } from '../records/part-reader.ts'
 import { TransferClaimant, type ConsentAnswer } from './session-transfer-claimant.ts'
 import { TransferOwner } from './session-transfer-owner.ts'
@@ -41,14 +42,7 @@ export interface StagedSession {
 }
 
 /** The fields of a session request, over a link or through the store, that show whether its client still waits for it. */
-export interface TakeoverRequest {
-  readonly clientId: ClientId
-  readonly cleanStart: boolean
-  /** True if the claimant would repeat the request after a `confirm`. */
-  readonly canConfirm?: boolean
-  /** Time since the CONNECT arrived. Undefined for a claim without a client. */
-  readonly ageMs?: number | undefined
-}
+type TakeoverRequest = Pick<HandoffRequest, 'clientId' | 'cleanStart' | 'canConfirm' | 'ageMs'>
 
 interface PendingOffer {
   readonly clientId: ClientId
@@ -60,11 +54,11 @@ interface PendingOffer {
 
 export class SessionTransfer {
   readonly outcomes: SessionOutcomes
+  readonly claimant: TransferClaimant
+  readonly owner: TransferOwner
   /** Counts of session requests to other owners, and of their answers. `unreachable`: not sent, timed out, or the link was lost. */
   readonly asks: Record<'asked' | ConsentAnswer, number> = { asked: 0, consent: 0, retry: 0, unreachable: 0 }
   readonly #context: TransferContext
-  readonly #claimant: TransferClaimant
-  readonly #owner: TransferOwner
   readonly #offers = new Map<number, PendingOffer>()
   readonly #tails: ArrivingTails
   readonly #held: SessionPorts['held']
@@ -73,27 +67,20 @@ export class SessionTransfer {
   onRequested: (clientId: ClientId) => void = () => undefined
 
   constructor(context: TransferContext, owned: OwnedSessions, sessions: SessionPorts) {
-    const { channel, clock, timeline, transport } = context
+    const { channel, transport } = context
     this.#context = context
     this.#tails = sessions.tails
     this.#held = sessions.held
     this.outcomes = new SessionOutcomes(context)
-    this.#claimant = new TransferClaimant({ channel, clock, timeline }, sessions.arrivals)
-    this.#owner = new TransferOwner(
-      {
-        channel,
-        clock,
-        timeline,
-        transport,
-        outcomes: this.outcomes,
-        isLinked: nodeId => transport.isUp(nodeId),
-        lastJoinFor: nodeId =>
-          transport.capabilities.supports(nodeId, 'tailJoin') ? context.lastJoin() : undefined,
-        hasSeen: join => context.hasSeen(join),
-      },
-      owned,
-      sessions,
-    )
+    this.claimant = new TransferClaimant(context, sessions.arrivals)
+    const ownerPorts = {
+      ...context,
+      outcomes: this.outcomes,
+      isLinked: (nodeId: NodeId) => transport.isUp(nodeId),
+      lastJoinFor: (nodeId: NodeId) =>
+        transport.capabilities.supports(nodeId, 'tailJoin') ? context.lastJoin() : undefined,
+    }
+    this.owner = new TransferOwner(ownerPorts, owned, sessions)
     channel.onType('request', (from, fields) => this.#onRequest(from, fields))
     channel.onType('offer', (from, fields) => this.#onOffer(from, fields))
     channel.onType('offer-answer', (from, fields) => this.#onOfferAnswer(from, fields))
@@ -106,33 +93,23 @@ export class SessionTransfer {
     })
     channel.onBytes(TAIL_BYTE, (...frame) => this.#onTail(...frame))
     transport.addPeerListener({
-      onPeerUp: () => this.#claimant.linkCount++,
+      onPeerUp: () => this.claimant.linkCount++,
       onPeerDown: ({ nodeId }) => {
-        this.#claimant.linkCount--
-        this.#claimant.settleAll(nodeId)
-        this.#owner.onPeerDown(nodeId)
+        this.claimant.linkCount--
+        this.claimant.settleAll(nodeId)
+        this.owner.onPeerDown(nodeId)
         this.#settleOffers(nodeId)
       },
     })
   }
 
-  /** Resumes the migrations that an earlier incarnation left unfinished. Call after joining. */
-  resume(): void {
-    this.#owner.resume()
-  }
-
   /** Like `TransferClaimant.ask`, and counts the request and its answer in `asks`. */
   ask(...request: Parameters<TransferClaimant['ask']>): Promise<ConsentAnswer> {
     this.asks.asked++
-    return this.#claimant.ask(...request).then(answer => {
+    return this.claimant.ask(...request).then(answer => {
       this.asks[answer]++
       return answer
     })
-  }
-
-  /** True if the session's complete state has arrived from its old owner and is stored here, but not yet activated. */
-  isStaged(clientId: ClientId): boolean {
-    return this.#claimant.isStaged(clientId)
   }
 
   /**
@@ -141,28 +118,12 @@ export class SessionTransfer {
    * session back, and a store that is replaced meanwhile cannot confirm a session that is only staged (PROTOCOL 14.2).
    */
   taken(clientId: ClientId): void {
-    this.#claimant.taken(clientId, done => this.#afterCommit(done))
+    this.claimant.taken(clientId, done => this.#afterCommit(done))
   }
 
   /** Calls back, in the order of the calls, when this event loop turn's writes are committed. */
   #afterCommit(done: () => void): void {
     this.#context.clock.defer(() => this.#tails.whenStored(done))
-  }
-
-  /**
-   * Discards the staged session state. Call when a claim ended without using it, unless a write of a refused claim may have made this
-   * node the owner, or still may.
-   */
-  discardStaged(clientId: ClientId): void {
-    this.#claimant.discard(clientId)
-  }
-
-  /**
-   * Consents to a takeover by `to` that needs no session state. Returns `retry` if the session is being claimed here or
-   * migrating to a third node, or if `token` is stale.
-   */
-  consentClean(clientId: ClientId, token: FencingToken, to: NodeId): Promise<'consent' | 'retry'> {
-    return this.#owner.consentClean(clientId, token, to)
   }
 
   /**
@@ -196,8 +157,8 @@ export class SessionTransfer {
   }
 
   close(): void {
-    this.#claimant.settleAll(undefined)
-    this.#owner.close()
+    this.claimant.settleAll(undefined)
+    this.owner.close()
     this.#context.channel.attached.close()
     this.#settleOffers(undefined)
   }
@@ -218,7 +179,7 @@ export class SessionTransfer {
     } else {
       this.#context.channel.piggybacking.noteRequest(from.nodeId)
       this.onRequested(clientId)
-      this.#owner.onRequest(from, id, clientId, { epoch, revision }, cleanStart)
+      this.owner.onRequest(from, id, clientId, { epoch, revision }, cleanStart)
     }
     return true
   }

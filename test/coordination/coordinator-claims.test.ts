@@ -216,7 +216,7 @@ describe('Coordinator: claims', () => {
     const from = { nodeId: 'a', token: (await claimed(a, 'x', kept)).token }
     const moved = await claimed(b, 'x', kept)
     // b gives the session up for a takeover that never happens, so its next claim rewrites the ownership record.
-    assert.equal(await b.coordinator.ownership.transfer.consentClean('x', moved.token, 'c'), 'consent')
+    assert.equal(await b.coordinator.ownership.transfer.owner.consentClean('x', moved.token, 'c'), 'consent')
     const { token } = await claimed(b, 'x', kept)
     assert.equal(recordOf('x')?.how, 'reconnect')
     await died(b)

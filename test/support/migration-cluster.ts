@@ -214,7 +214,7 @@ export class MigrationNode {
         cluster.members().flatMap(member => (member.nodeId === nodeId ? [] : { ...member, state: 'ready' })),
     }
     this.handoff = new SessionHandoff(handoff, this.transfer)
-    this.handoffOwner = new HandoffOwner(handoff, this.transfer, owned, held)
+    this.handoffOwner = new HandoffOwner({ ...handoff, transfer: this.transfer, owned, held })
     this.claims = new SessionClaims({
       ...{ ...context, owned, held },
       presence: this.presence,
@@ -232,7 +232,7 @@ export class MigrationNode {
       isLinked: () => true,
       mayTakeFrom: () => true,
       isNearlyFull: () => false,
-      isStaged: clientId => this.transfer.isStaged(clientId),
+      isStaged: clientId => this.transfer.claimant.isStaged(clientId),
       ask: (owner, request, token, withinMs) => this.handoff.ask(owner, request, token, withinMs),
     })
     this.claims.start(incarnation, 1)
@@ -259,7 +259,7 @@ export class MigrationNode {
       sessions.settleStaged(clientId, await this.transfer.outcomes.tokenOfStaged(clientId, from))
     }
     this.transport.start(this.nodeId, this.incarnation)
-    this.transfer.resume()
+    this.transfer.owner.resume()
     this.handoffOwner.start(this.incarnation)
   }
 
@@ -331,7 +331,7 @@ export class MigrationNode {
     const answer = await this.claims.claim(request)
     const { clientId } = request
     if (answer.status === 'claimed' && answer.isTransferred) this.transfer.taken(clientId)
-    else if (!this.claims.isUnsettled(clientId)) this.transfer.discardStaged(clientId)
+    else if (!this.claims.isUnsettled(clientId)) this.transfer.claimant.discard(clientId)
     return answer
   }
 }

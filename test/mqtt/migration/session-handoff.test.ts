@@ -176,7 +176,7 @@ describe('A session whose owner is partitioned from the node that its client con
     cluster.setLink(a, b, false)
     await cluster.advance(20_000)
     b.store.setContact('open')
-    assert.deepEqual([codeOf(elsewhere), b.transfer.isStaged('x')], [0x88, true])
+    assert.deepEqual([codeOf(elsewhere), b.transfer.claimant.isStaged('x')], [0x88, true])
     assert.equal(await answered(a.dial('x'), 30_000), 0x88)
     cluster.setLink(a, b, true)
     await cluster.advance(5000)
