@@ -9,7 +9,7 @@ import { GrapevineError } from '../../core/errors.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { CoordinationWatch } from '../../core/ports/coordination-store.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
-import { withRetries } from '../store/store-calls.ts'
+import { withRetries, watchEntries } from '../store/store-calls.ts'
 import type { DirectoryCache } from './directory-cache.ts'
 import { decodeHead, readDirectory, rewriteDirectory } from './stored-directory.ts'
 
@@ -105,11 +105,7 @@ export class DirectoryFollower {
   async #reload(): Promise<void> {
     const { store, keys } = this.#context
     const later: Uint8Array[] = []
-    const watch = store.watch(keys.directoryHead, {
-      onReset: entries => later.push(...entries.map(({ value }) => value)),
-      onEvents: events =>
-        later.push(...events.flatMap(event => (event.type === 'put' ? [event.entry.value] : []))),
-    })
+    const watch = watchEntries(store, keys.directoryHead, ({ value }) => later.push(value))
     const { head, texts } = await readDirectory(this.#context).finally(() => watch.close())
     if (head !== undefined && head.sequence >= this.#cache.sequence) this.#cache.replace(head, texts)
     for (const value of later) this.#cache.advance(decodeHead(value))

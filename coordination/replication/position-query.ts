@@ -1,14 +1,14 @@
 /** Lets a starting node, which has no links yet, read the positions of its replicas through the coordination store (PROTOCOL 16.15). */
 import { pause } from '../../core/backoff.ts'
 import { isSupportedRelease } from '../../core/capabilities.ts'
-import type { CoordinationEntry, CoordinationWatch } from '../../core/ports/coordination-store.ts'
+import type { CoordinationWatch } from '../../core/ports/coordination-store.ts'
 import type { NamedReplica } from '../../core/ports/replication/in-sync-record.ts'
 import type { HostedReplica } from '../../core/ports/replication/store-replication.ts'
 import { isStorePosition, type StorePosition } from '../../core/store-position.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 import { encodeRecord, parseRecord } from '../records/json-record.ts'
 import { decodeMember } from '../records/member-record.ts'
-import { resultOf } from '../store/store-calls.ts'
+import { resultOf, watchEntries } from '../store/store-calls.ts'
 
 /**
  * A replica's position, or the reason why it is unknown:
@@ -67,7 +67,7 @@ export function reportPositions(
   { store, keys, nodeId }: CoordinationContext,
   held: () => readonly HostedReplica[],
 ): CoordinationWatch {
-  const respond = ({ key, value, leaseId }: CoordinationEntry): void => {
+  return watchEntries(store, keys.positionQueries, ({ key, value, leaseId }) => {
     const name = key.slice(keys.positionQueries.length)
     // Match by replica name first: this host's node id may have changed.
     const replica = held().find(candidate => candidate.name === name)
@@ -75,11 +75,5 @@ export function reportPositions(
     const report = encodeRecord({ isHosted: replica !== undefined, position: replica?.position })
     const put = { type: 'put', key: keys.positionReports + name, value: report, leaseId } as const
     store.transact({ compare: [], success: [put], failure: [] }).catch(() => undefined)
-  }
-  return store.watch(keys.positionQueries, {
-    onReset: entries => entries.forEach(respond),
-    onEvents: events => {
-      for (const event of events) if (event.type === 'put') respond(event.entry)
-    },
   })
 }

@@ -6,8 +6,10 @@ import type {
   CoordinationEvent,
   CoordinationOperationResult,
   CoordinationOutcome,
+  CoordinationStore,
   CoordinationTransaction,
   CoordinationTransactionResult,
+  CoordinationWatch,
 } from '../../core/ports/coordination-store.ts'
 import type { Random } from '../../core/ports/random.ts'
 import { Backoff } from '../../core/backoff.ts'
@@ -61,6 +63,20 @@ export function entryOf(result: CoordinationOperationResult | undefined): Coordi
 
 export function keyOf(event: CoordinationEvent): string {
   return event.type === 'put' ? event.entry.key : event.key
+}
+
+/** Calls `onEntry` for each entry under `prefix` when it is written, and again after each reset of the watch. Ignores deletions. */
+export function watchEntries(
+  store: Pick<CoordinationStore, 'watch'>,
+  prefix: string,
+  onEntry: (entry: CoordinationEntry) => void,
+): CoordinationWatch {
+  return store.watch(prefix, {
+    onReset: entries => entries.forEach(entry => onEntry(entry)),
+    onEvents: events => {
+      for (const event of events) if (event.type === 'put') onEntry(event.entry)
+    },
+  })
 }
 
 export function isAbsent(key: string): CoordinationCompare {

@@ -22,7 +22,7 @@ import {
 import { sessionBucket } from '../records/keys.ts'
 import type { HandoffContext } from './session-handoff.ts'
 import type { SessionTransfer } from './session-transfer.ts'
-import { isAtRevision, isPresent } from '../store/store-calls.ts'
+import { isAtRevision, isPresent, watchEntries } from '../store/store-calls.ts'
 
 interface OwnerContext extends HandoffContext {
   readonly logger: Logger
@@ -47,12 +47,7 @@ export class HandoffOwner {
   /** Starts answering handoff requests addressed to this incarnation. */
   start(incarnation: Incarnation): void {
     const { store, keys, nodeId } = this.#context
-    this.#watch = store.watch(keys.handoffsTo({ nodeId, incarnation }), {
-      onReset: entries => entries.forEach(entry => this.#onEntry(entry)),
-      onEvents: events => {
-        for (const event of events) if (event.type === 'put') this.#onEntry(event.entry)
-      },
-    })
+    this.#watch = watchEntries(store, keys.handoffsTo({ nodeId, incarnation }), entry => this.#onEntry(entry))
   }
 
   close(): void {

@@ -10,13 +10,13 @@
 import type { FencingToken, Incarnation, NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type { Timer } from '../../core/ports/clock.ts'
-import type { CoordinationEntry, CoordinationWatch } from '../../core/ports/coordination-store.ts'
+import type { CoordinationWatch } from '../../core/ports/coordination-store.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import { decodeHandoffAnswer, encodeHandoffRequest, type HandoffAnswer } from '../records/handoff-record.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import type { SessionTransfer } from './session-transfer.ts'
 import { connectAgeMs, isAbandoned, type ConsentAnswer } from './session-transfer-claimant.ts'
-import { withRetries, resultOf } from '../store/store-calls.ts'
+import { withRetries, resultOf, watchEntries } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
 export interface HandoffContext extends Omit<CoordinationContext, 'logger'> {
@@ -161,15 +161,9 @@ export class SessionHandoff {
       watched.requests++
       return
     }
-    const onEntry = (entry: CoordinationEntry): void => {
-      const answer = decodeHandoffAnswer(entry.value)
-      if (answer !== undefined) this.#settle(entry.key, answer)
-    }
-    const watch = this.#context.store.watch(prefix, {
-      onReset: entries => entries.forEach(onEntry),
-      onEvents: events => {
-        for (const event of events) if (event.type === 'put') onEntry(event.entry)
-      },
+    const watch = watchEntries(this.#context.store, prefix, ({ key, value }) => {
+      const answer = decodeHandoffAnswer(value)
+      if (answer !== undefined) this.#settle(key, answer)
     })
     this.#watches.set(prefix, { watch, requests: 1 })
   }
