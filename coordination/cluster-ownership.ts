@@ -93,7 +93,7 @@ export class ClusterOwnership implements SessionOwnership {
       ...shared,
       ownerLostGraceMs: leaseTtlMs,
       pausedWithin: presence.pausedWithin,
-      mayTakeFrom: (id, incarnation) => peerLeases.mayTakeFrom(id, incarnation),
+      mayTakeFrom: peerLeases.mayTakeFrom,
       isNearlyFull: () => storeSize?.isNearQuota() ?? false,
       isAwaitingOwners: () => awaitedOwners().length > 0,
       isLinked: node => transport.isUp(node),

@@ -129,9 +129,17 @@ export class Coordinator {
     }))
     const terms = { peerLeaseMs: leaseTtlMs, askedMs: lease.leaseTtlMs, marginMs: lease.leaseMarginMs }
     const isOver = (id: NodeId, incarnation: Incarnation): boolean => this.knownNodes.isOver(id, incarnation)
-    const hasStoreLease = (): boolean => this.presence.registration !== undefined
-    const leaseContext = { ...context, epoch, registration, isOver, hasStoreLease }
+    const leaseContext = {
+      ...context,
+      epoch,
+      registration,
+      isOver,
+      hasStoreLease: (): boolean => this.presence.registration !== undefined,
+      onExtended: (): void => this.presence.onPeerLeasesExtended(),
+      onLapsed: (): void => this.#membership.dropLapsed(),
+    }
     const peerLeases = (this.peerLeases = new PeerLeases(leaseContext, terms))
+    const { grantor, requester, mayTakeFrom } = peerLeases
     this.isolation = new StoreIsolation({
       ...context,
       delayMs: leaseTtlMs / 2,
@@ -140,7 +148,7 @@ export class Coordinator {
       peerLeases,
     })
     const presenceContext = { ...context, epoch, clock: ports.systemClock ?? clock }
-    const presence = (this.presence = new Presence(presenceContext, lease, registration, peerLeases, {
+    const presence = (this.presence = new Presence(presenceContext, lease, registration, requester, {
       onSuspended: reason => this.#emit(listener => listener.onSuspended?.(reason)),
       onResumed: (lost, hasReregistered) => this.#onResumed(lost, hasReregistered),
       onStoreRecovered: () => this.#membership.dropLapsed(),
@@ -152,19 +160,17 @@ export class Coordinator {
     // Components that track the other nodes.
     const membership = (this.#membership = new Membership(keys, logger, {
       onRegistered: (member, revision) => {
-        peerLeases.onRegistered(member, revision)
+        grantor.onRegistered(member, revision)
         this.knownNodes.onRegistered(member, revision)
       },
       staysWithoutKey: (id, incarnation) =>
-        peerLeases.holdsPeerLease(id, incarnation) || (presence.isStoreSlow && transport.isUp(id)),
+        grantor.isGranted({ nodeId: id, incarnation }) || (presence.isStoreSlow && transport.isUp(id)),
       onChanged: () => this.#onMembersChanged(),
       onKeyAbsent: (key, revision) => {
         if (key === registration.key) presence.onKeyAbsent(revision)
       },
     }))
     const members = (): readonly Member[] => membership.list()
-    const mayTakeFrom = (id: NodeId, incarnation: Incarnation): boolean =>
-      peerLeases.mayTakeFrom(id, incarnation)
     this.unseen = new UnseenIncarnations(
       { ...context, peerLeaseMs: leaseTtlMs, membership, mayTakeFrom },
       () => this.#emit(listener => listener.onUnseenChanged?.()),
@@ -228,10 +234,6 @@ export class Coordinator {
     // Deferred, because a change of the members closes links itself.
     const onPeerDown = (): void => clock.defer(() => membership.dropLapsed())
     transport.addPeerListener({ onPeerUp: () => undefined, onPeerDown })
-    peerLeases.listen({
-      onExtended: () => presence.onPeerLeasesExtended(),
-      onLapsed: () => membership.dropLapsed(),
-    })
   }
 
   /**
@@ -309,8 +311,7 @@ export class Coordinator {
       isMember: (id: NodeId): boolean => this.#membership.list().some(({ nodeId }) => nodeId === id),
       isReplaced: (failed: NodeId): boolean =>
         this.members.some(member => member.standIn === undefined && isNameOf(configuredIdOf(member), failed)),
-      mayTakeFrom: (id: NodeId, incarnation: Incarnation): boolean =>
-        this.peerLeases.mayTakeFrom(id, incarnation),
+      mayTakeFrom: this.peerLeases.mayTakeFrom,
       isActive: (): boolean => this.presence.isActive(),
       ownIncarnation: (): Incarnation => this.incarnation,
       pausedWithin: this.presence.pausedWithin,

@@ -16,6 +16,7 @@ import { Backoff } from '../../core/backoff.ts'
 import { PauseDetector } from '../../core/pause-detector.ts'
 import { NodeLease, type NodeLeaseOptions } from './node-lease.ts'
 import { leftMeanwhile, type Registration } from './registration.ts'
+import type { PeerLeaseRequester } from '../peer-leases/peer-lease-requester.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'
 import { withRetries } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
@@ -33,14 +34,6 @@ export interface PresenceListener {
   onChecked(): void
   /** Called when this incarnation is permanently fenced. */
   onFailed(error: GrapevineError): void
-}
-
-/** The part of `PeerLeases` that `Presence` uses. */
-interface PresencePeerLeases {
-  readonly deadlineMs: number
-  isHeld(): boolean
-  seek(): void
-  drop(): void
 }
 
 interface PresenceContext extends Pick<CoordinationContext, 'store' | 'clock' | 'random' | 'logger'> {
@@ -63,7 +56,7 @@ export class Presence {
   readonly #options: NodeLeaseOptions
   readonly #registration: Registration
   readonly #listener: PresenceListener
-  readonly #peerLeases: PresencePeerLeases
+  readonly #peerLeases: PeerLeaseRequester
   readonly #lease: NodeLease
   #findLost: () => Promise<readonly ClientId[]> = () => Promise.resolve([])
   #catchUp: (() => Promise<void>) | undefined
@@ -87,7 +80,7 @@ export class Presence {
     context: PresenceContext,
     options: NodeLeaseOptions,
     registration: Registration,
-    peerLeases: PresencePeerLeases,
+    peerLeases: PeerLeaseRequester,
     listener: PresenceListener,
   ) {
     this.#context = context

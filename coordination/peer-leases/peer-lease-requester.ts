@@ -29,24 +29,21 @@ interface Witness {
 /** Retry interval for an unanswered or refused request. */
 const RETRY_MS = 1000
 
+interface RequesterContext {
+  readonly clock: Clock
+  readonly peerLeaseMs: number
+  readonly marginMs: number
+  readonly send: (nodeId: NodeId, id: number, forMs: number) => void
+  readonly onExtended: () => void
+}
+
 export class PeerLeaseRequester {
-  readonly #clock: Clock
-  readonly #options: { readonly peerLeaseMs: number; readonly marginMs: number }
-  readonly #send: (nodeId: NodeId, id: number, forMs: number) => void
-  readonly #onExtended: () => void
+  readonly #context: RequesterContext
   readonly #witnesses = new Map<string, Witness & IncarnationRef>()
   #lastId = 0
 
-  constructor(
-    clock: Clock,
-    options: { readonly peerLeaseMs: number; readonly marginMs: number },
-    send: (nodeId: NodeId, id: number, forMs: number) => void,
-    onExtended: () => void,
-  ) {
-    this.#clock = clock
-    this.#options = options
-    this.#send = send
-    this.#onExtended = onExtended
+  constructor(context: RequesterContext) {
+    this.#context = context
   }
 
   /** Sets the witnesses. A peer lease is needed from every one of them. */
@@ -56,10 +53,11 @@ export class PeerLeaseRequester {
     for (const { nodeId, incarnation } of witnesses) {
       const key = incarnationName({ nodeId, incarnation })
       if (this.#witnesses.has(key)) continue
-      this.#witnesses.set(key, { nodeId, incarnation, requests: [], end: new Deadline(this.#clock) })
+      this.#witnesses.set(key, { nodeId, incarnation, requests: [], end: new Deadline(this.#context.clock) })
     }
   }
 
+  /** True if there are witnesses and all their peer leases are valid. Must be cheap: it may run before every acknowledgement. */
   isHeld(): boolean {
     for (const { end } of this.#witnesses.values()) if (!end.isAhead()) return false
     return this.#witnesses.size > 0
@@ -78,16 +76,16 @@ export class PeerLeaseRequester {
 
   /** Requests the peer leases that are missing or half expired; retries wait `RETRY_MS`. Call repeatedly while peer leases are needed. */
   seek(): void {
-    const { peerLeaseMs } = this.#options
-    const sentMs = this.#clock.now()
+    const { clock, peerLeaseMs, send } = this.#context
+    const sentMs = clock.now()
     for (const witness of this.#witnesses.values()) {
       const isFresh = witness.end.atMs - sentMs > peerLeaseMs / 2
       const isAsked = witness.requests.some(request => sentMs - request.sentMs < RETRY_MS)
       if (isFresh || isAsked) continue
       const id = ++this.#lastId
       const usable = witness.requests.filter(request => sentMs - request.sentMs < peerLeaseMs)
-      witness.requests = [...usable, { id, sentMs, sentWallMs: this.#clock.wallNow() }]
-      this.#send(witness.nodeId, id, peerLeaseMs)
+      witness.requests = [...usable, { id, sentMs, sentWallMs: clock.wallNow() }]
+      send(witness.nodeId, id, peerLeaseMs)
     }
   }
 
@@ -99,9 +97,9 @@ export class PeerLeaseRequester {
     witness.lacksStoreLease = lacksStoreLease
     if (forMs <= 0) return
     witness.requests = witness.requests.filter(sent => sent.id > id)
-    const reliableMs = Math.min(forMs, this.#options.peerLeaseMs) - this.#options.marginMs
+    const reliableMs = Math.min(forMs, this.#context.peerLeaseMs) - this.#context.marginMs
     witness.end.set(request.sentMs, request.sentWallMs, reliableMs)
-    this.#onExtended()
+    this.#context.onExtended()
   }
 
   /** Stops relying on current peer leases and ignores responses still in flight. */

@@ -5,7 +5,7 @@
  *   promise-refuse {witness, nodeId, incarnation, revision} → promise-refused {nodeId, incarnation, revision}   "grant that node no more"
  *
  * A node that cannot renew its store lease keeps serving while it holds peer leases from all other members (its witnesses).
- * Invariant: while `isHeld` is true, `mayTakeFrom` is false for this incarnation on every node, even one this node has never seen,
+ * Invariant: while `requester.isHeld` is true, `mayTakeFrom` is false for this incarnation on every node, even one this node has never seen,
  * unless the store was replaced or an operator has declared the incarnation ended (`grapevine nodes fence`, a data import).
  */
 import type { Incarnation, NodeId } from '../../core/ids.ts'
@@ -37,6 +37,10 @@ interface PeerLeasesContext extends CoordinationContext {
   /** True if that incarnation, of any node, is recorded as ended; see `IncarnationRecord.overUpTo`. */
   isOver(nodeId: NodeId, incarnation: Incarnation): boolean
   hasStoreLease(): boolean
+  /** Called when a witness has granted this node a peer lease, which may extend `requester.deadlineMs`. */
+  readonly onExtended: () => void
+  /** Called when a peer lease granted by this node has expired. */
+  readonly onLapsed: () => void
 }
 
 export interface PeerLeasesOptions {
@@ -46,13 +50,6 @@ export interface PeerLeasesOptions {
   readonly askedMs: number
   /** Safety margin subtracted for clock drift. */
   readonly marginMs: number
-}
-
-export interface PeerLeasesListener {
-  /** Called when a witness has granted this node a peer lease, which may extend `deadlineMs`. */
-  onExtended(): void
-  /** Called when a peer lease granted by this node has expired. */
-  onLapsed(): void
 }
 
 export type PeerLeaseStats = PeerLeases['stats']
@@ -71,33 +68,33 @@ export class PeerLeases {
     /** Requests of other nodes that this node refused. */
     denied: 0,
   }
+  readonly grantor: PeerLeaseGrantor
+  readonly requester: PeerLeaseRequester
+  readonly unfenced: UnfencedIncarnations
   readonly #context: PeerLeasesContext
-  readonly #grantor: PeerLeaseGrantor
-  readonly #requester: PeerLeaseRequester
   readonly #witnessList: WitnessList
   readonly #absent: AbsentIncarnations
-  readonly #unfenced: UnfencedIncarnations
-  #listener: PeerLeasesListener = { onExtended() {}, onLapsed() {} }
   #incarnation: Incarnation = 0
   #members: readonly Member[] = []
 
   constructor(context: PeerLeasesContext, options: PeerLeasesOptions) {
     const { clock, channel } = context
     this.#context = context
-    this.#grantor = new PeerLeaseGrantor(clock, options.peerLeaseMs, () => this.#listener.onLapsed())
-    this.#requester = new PeerLeaseRequester(
-      context.systemClock ?? clock,
-      { peerLeaseMs: options.askedMs, marginMs: options.marginMs },
-      (nodeId, id, forMs) => {
+    this.grantor = new PeerLeaseGrantor(clock, options.peerLeaseMs, context.onLapsed)
+    this.requester = new PeerLeaseRequester({
+      clock: context.systemClock ?? clock,
+      peerLeaseMs: options.askedMs,
+      marginMs: options.marginMs,
+      send: (nodeId, id, forMs) => {
         this.stats.asked++
         channel.send(nodeId, { type: 'promise-ask', id, epoch: context.epoch.current, forMs })
       },
-      () => this.#listener.onExtended(),
-    )
-    this.#witnessList = new WitnessList(context, witnesses => this.#requester.setWitnesses(witnesses))
+      onExtended: context.onExtended,
+    })
+    this.#witnessList = new WitnessList(context, witnesses => this.requester.setWitnesses(witnesses))
     this.#absent = new AbsentIncarnations({
       ...context,
-      grantor: this.#grantor,
+      grantor: this.grantor,
       peerLeaseMs: options.peerLeaseMs,
       self: () => ({ nodeId: context.nodeId, incarnation: this.#incarnation }),
       isProvenDead: holder =>
@@ -113,7 +110,7 @@ export class PeerLeases {
           revision,
         }),
     })
-    this.#unfenced = new UnfencedIncarnations({
+    this.unfenced = new UnfencedIncarnations({
       ...context,
       peerLeaseMs: options.peerLeaseMs,
       mayTakeFrom: earlier => this.#absent.mayTakeFrom(earlier),
@@ -124,24 +121,19 @@ export class PeerLeases {
     channel.onType('promise-refused', (_from, fields) => this.#onRefused(fields))
   }
 
-  /** Sets the only listener. */
-  listen(listener: PeerLeasesListener): void {
-    this.#listener = listener
-  }
-
   start(incarnation: Incarnation): void {
     this.#incarnation = incarnation
     this.#witnessList.start(
       { nodeId: this.#context.nodeId, incarnation },
       earlier => this.#context.registration.isProvenDead(earlier),
-      unproven => this.#unfenced.watch(unproven),
+      unproven => this.unfenced.watch(unproven),
     )
   }
 
   stop(): void {
     this.#witnessList.stop()
-    this.#unfenced.stop()
-    this.#requester.drop()
+    this.unfenced.stop()
+    this.requester.drop()
   }
 
   /** Deletes this node's witness list. Call once it has left the cluster and stopped serving. Never rejects. */
@@ -152,7 +144,7 @@ export class PeerLeases {
   /** Makes the other members this node's witnesses, whose peer leases it needs. Must be called on every membership change. */
   onMembersChanged(members: readonly Member[]): void {
     this.#members = members
-    this.#grantor.forgetEnded(({ nodeId, incarnation }) => {
+    this.grantor.forgetEnded(({ nodeId, incarnation }) => {
       const member = members.find(other => other.nodeId === nodeId)
       return member === undefined
         ? this.#context.isOver(nodeId, incarnation)
@@ -161,42 +153,10 @@ export class PeerLeases {
     this.#witnessList.want(members.filter(({ nodeId }) => nodeId !== this.#context.nodeId))
   }
 
-  onRegistered(holder: IncarnationRef, revision: number): void {
-    this.#grantor.onRegistered(holder, revision)
-  }
-
   /** Rewrites the witness list after the coordination store was restored or emptied. */
   reset(): void {
     this.#witnessList.reset()
     this.#absent.reset()
-  }
-
-  /** True if there are witnesses and all their peer leases are valid. Must be cheap: it may run before every acknowledgement. */
-  isHeld(): boolean {
-    return this.#requester.isHeld()
-  }
-
-  /** True while the sessions of an earlier incarnation of this node wait for `grapevine nodes fence`. */
-  get needsFence(): boolean {
-    return this.#unfenced.needsFence
-  }
-
-  /** Earliest expiry of the peer leases in monotonic ms; -Infinity if any is missing or there are no witnesses. */
-  get deadlineMs(): number {
-    return this.#requester.deadlineMs
-  }
-
-  /** Requests peer leases. Call repeatedly while the store lease cannot be renewed. */
-  seek(): void {
-    this.#requester.seek()
-  }
-
-  drop(): void {
-    this.#requester.drop()
-  }
-
-  holdsPeerLease(nodeId: NodeId, incarnation: Incarnation): boolean {
-    return this.#grantor.isGranted({ nodeId, incarnation })
   }
 
   /**
@@ -204,20 +164,19 @@ export class PeerLeases {
    * suspended member does only the latter. Current only while this node is on peer leases.
    */
   reachesStore(witness: IncarnationRef): boolean {
-    return !this.#grantor.isGranted(witness) && !this.#requester.lacksStoreLease(witness)
+    return !this.grantor.isGranted(witness) && !this.requester.lacksStoreLease(witness)
   }
 
   /**
    * True if sessions and wills may be taken from an unregistered incarnation. The check is asynchronous, so retry after
    * false. A true result remains valid if `nodeId` has a later incarnation, because the earlier one then cannot re-register.
    */
-  mayTakeFrom(nodeId: NodeId, incarnation: Incarnation): boolean {
-    return this.#absent.mayTakeFrom({ nodeId, incarnation })
-  }
+  readonly mayTakeFrom = (nodeId: NodeId, incarnation: Incarnation): boolean =>
+    this.#absent.mayTakeFrom({ nodeId, incarnation })
 
   #onAsk(from: PeerAddress, { id, epoch, forMs }: Fields): boolean {
     if (!isCount(id) || !isCount(epoch) || !isCount(forMs)) return false
-    const grantedMs = epoch === this.#context.epoch.current ? Math.floor(this.#grantor.grant(from, forMs)) : 0
+    const grantedMs = epoch === this.#context.epoch.current ? Math.floor(this.grantor.grant(from, forMs)) : 0
     this.stats[grantedMs > 0 ? 'given' : 'denied']++
     const noLease = !this.#context.hasStoreLease()
     // If the response cannot be sent, the requester retries.
@@ -228,7 +187,7 @@ export class PeerLeases {
   #onAnswer(from: PeerAddress, { id, forMs, noLease }: Fields): boolean {
     if (!isCount(id) || !isCount(forMs)) return false
     this.stats[forMs > 0 ? 'promised' : 'refused']++
-    this.#requester.onAnswer(from, id, forMs, noLease === true)
+    this.requester.onAnswer(from, id, forMs, noLease === true)
     return true
   }
 

@@ -2,15 +2,10 @@
  * Detects that this node, or another worker of its machine, is cut off from a coordination store that most machines still reach (PROTOCOL 3.14). Its clients are then better
  * served by other nodes, so it fails readiness. The result has no effect on leases or ownership.
  */
-import type { NodeId } from '../../core/ids.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
 import { machineOf, type Member } from '../../core/ports/membership.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface StoreIsolationContext {
-  readonly clock: Pick<Clock, 'now'>
-  readonly logger: Logger
-  readonly nodeId: NodeId
+interface StoreIsolationContext extends Pick<CoordinationContext, 'clock' | 'logger' | 'nodeId'> {
   /** Nodes notice the start and the end of a general outage at different times. This delay covers the difference. */
   readonly delayMs: number
   members(): readonly Member[]

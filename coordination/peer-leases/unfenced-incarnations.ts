@@ -2,13 +2,11 @@
  * Tracks this node's earlier incarnations that are not known to have ended, so that their sessions are refused (PROTOCOL 3.6). Normally a
  * witness fences them within seconds. If none does, only an operator can.
  */
-import type { Clock, Timer } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
+import type { Timer } from '../../core/ports/clock.ts'
 import type { IncarnationRef } from '../records/keys.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface UnfencedIncarnationsContext {
-  readonly clock: Clock
-  readonly logger: Logger
+interface UnfencedIncarnationsContext extends Pick<CoordinationContext, 'clock' | 'logger'> {
   readonly peerLeaseMs: number
   mayTakeFrom(earlier: IncarnationRef): boolean
 }
@@ -20,16 +18,13 @@ export const FENCE_NEEDED =
 const POLL_MS = 250
 
 export class UnfencedIncarnations {
+  /** True while the sessions of an earlier incarnation of this node wait for `grapevine nodes fence`. */
+  needsFence = false
   readonly #context: UnfencedIncarnationsContext
   #timer: Timer | undefined
-  #needsFence = false
 
   constructor(context: UnfencedIncarnationsContext) {
     this.#context = context
-  }
-
-  get needsFence(): boolean {
-    return this.#needsFence
   }
 
   /** Polls until all of `earlier` are fenced. */
@@ -43,9 +38,9 @@ export class UnfencedIncarnations {
       unfenced = unfenced.filter(ref => !this.#context.mayTakeFrom(ref))
       if (unfenced.length === 0) this.stop()
       const needsFence = unfenced.length > 0 && clock.now() >= overdueAtMs
-      if (needsFence && !this.#needsFence)
+      if (needsFence && !this.needsFence)
         logger.warn(FENCE_NEEDED, { event: 'node.fence-needed', incarnation: unfenced[0]?.incarnation })
-      this.#needsFence = needsFence
+      this.needsFence = needsFence
     })
   }
 

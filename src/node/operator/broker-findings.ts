@@ -16,7 +16,8 @@ export function brokerFindings(
 ): Finding[] {
   const findings: Finding[] = []
   if (storeSize.isNearQuota()) findings.push({ kind: 'etcd-quota', detail: NEAR_QUOTA })
-  if (coordinator.peerLeases.needsFence) findings.push({ kind: 'fence-needed', detail: FENCE_NEEDED })
+  if (coordinator.peerLeases.unfenced.needsFence)
+    findings.push({ kind: 'fence-needed', detail: FENCE_NEEDED })
   const { paused } = coordinator.mode.status()
   if (paused !== undefined) {
     const detail = `subscription writes to etcd are paused (${paused}), and changes propagate over the mesh; run grapevine mode set gossip, or raise the quota`
