@@ -40,7 +40,7 @@ import { PeerLeases } from './peer-leases/peer-leases.ts'
 import { StoreIsolation } from './peer-leases/store-isolation.ts'
 import { CoordinationKeys } from './records/keys.ts'
 import { ClusterEpoch } from './store/cluster-epoch.ts'
-import { ObservedStore } from './store/observed-store.ts'
+import { observeRevisions } from './store/observed-store.ts'
 import { withRetries } from './store/store-calls.ts'
 import { SessionChannel } from './transfer/session-channel.ts'
 
@@ -86,7 +86,6 @@ export class Coordinator {
   readonly renewIntervalMs: number
   readonly #ports: CoordinatorPorts
   readonly #options: CoordinatorOptions
-  readonly #store: ObservedStore
   readonly #owners: AwaitedOwners
   readonly #registration: Registration
   readonly #load: LoadReport
@@ -98,7 +97,7 @@ export class Coordinator {
   #hasLeft = false
 
   constructor(ports: CoordinatorPorts, options: CoordinatorOptions) {
-    const { transport, clock, logger, storeSize, epochMemory: memory = NO_EPOCH_MEMORY } = ports
+    const { transport, clock, storeSize, epochMemory: memory = NO_EPOCH_MEMORY } = ports
     const { cluster, nodeId, dataDirId, lockId, isRenamed = false } = options
     const { leaseTtlMs, failoverAfterMs = leaseTtlMs, initialMode = 'gossip' } = options
     const lease = options.isReplicated === true ? shortened(options, failoverAfterMs) : options
@@ -106,14 +105,20 @@ export class Coordinator {
     this.#ports = ports
     this.#options = options
     const keys = new CoordinationKeys(cluster)
-    const store = (this.#store = new ObservedStore(ports.store))
+    const store = observeRevisions(ports.store, () => this.epoch.onRegressed())
     const channel = (this.channel = new SessionChannel(transport, clock))
     const context = { ...ports, store, keys, nodeId, channel }
 
     // Components for this node's own membership.
     const owners = (this.#owners = new AwaitedOwners(nodeId))
-    const known = { memory, owners, key: keys.epoch, revision: () => store.revision }
-    const epoch = (this.epoch = new ClusterEpoch({ ...context, ...known }))
+    const epoch = (this.epoch = new ClusterEpoch({
+      ...context,
+      memory,
+      owners,
+      revision: store.revision,
+      onReplaced: reason => this.presence.onStoreReplaced(reason),
+      onClaimed: () => this.replication.epochChanged(),
+    }))
     const replication = (this.replication = new ReplicationCoordinator({
       ...context,
       epoch,
@@ -158,7 +163,7 @@ export class Coordinator {
     this.#load = new LoadReport(clock, change => presence.describe(change))
 
     // Components that track the other nodes.
-    const membership = (this.#membership = new Membership(keys, logger, {
+    const membership = (this.#membership = new Membership(context, {
       onRegistered: (member, revision) => {
         grantor.onRegistered(member, revision)
         this.knownNodes.onRegistered(member, revision)
@@ -227,10 +232,6 @@ export class Coordinator {
       },
     })
 
-    // These listeners refer to components constructed after their event source, so they are attached last.
-    store.onRegressed(() => epoch.onRegressed())
-    epoch.onReplaced(reason => presence.onStoreReplaced(reason))
-    epoch.onClaimed(() => replication.epochChanged())
     // Deferred, because a change of the members closes links itself.
     const onPeerDown = (): void => clock.defer(() => membership.dropLapsed())
     transport.addPeerListener({ onPeerUp: () => undefined, onPeerDown })
@@ -252,7 +253,7 @@ export class Coordinator {
     this.ownership.claims.start(this.incarnation, this.epoch.current)
     this.peerLeases.start(this.incarnation)
     this.epoch.start()
-    await this.#membership.start(this.#store, this.#registration.key)
+    await this.#membership.start(this.#registration.key)
     // Members of an unsupported release may have become ready since `checkMemberReleases`.
     const serving = this.refusedMembers.filter(({ state }) => state === 'ready')
     if (serving.length > 0 && description.standIn === undefined) throw clusterTooOld(serving)

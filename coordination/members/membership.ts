@@ -10,14 +10,12 @@ import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type {
   CoordinationEntry,
   CoordinationEvent,
-  CoordinationStore,
   CoordinationWatch,
 } from '../../core/ports/coordination-store.ts'
-import type { Logger } from '../../core/ports/logger.ts'
 import type { Member } from '../../core/ports/membership.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
 import { decodeMember } from '../records/member-record.ts'
 import { describeRefused } from './unsupported-members.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
 export interface MembershipListener {
   onChanged(): void
@@ -29,9 +27,10 @@ export interface MembershipListener {
   staysWithoutKey(nodeId: NodeId, incarnation: Incarnation): boolean
 }
 
+type MembershipContext = Pick<CoordinationContext, 'store' | 'keys' | 'logger'>
+
 export class Membership {
-  readonly #keys: CoordinationKeys
-  readonly #logger: Logger
+  readonly #context: MembershipContext
   readonly #listener: MembershipListener
   #members = new Map<string, Member>()
   /** Members whose key is gone but that stay, by member key. */
@@ -43,16 +42,15 @@ export class Membership {
   #lastJoinAt = 0
   #gaps = 0
 
-  constructor(keys: CoordinationKeys, logger: Logger, listener: MembershipListener) {
-    this.#keys = keys
-    this.#logger = logger
+  constructor(context: MembershipContext, listener: MembershipListener) {
+    this.#context = context
     this.#listener = listener
   }
 
   /** Resolves once the members are loaded. `ownKey` is this node's member key, whose absence is reported. */
-  start(store: CoordinationStore, ownKey: string): Promise<void> {
+  start(ownKey: string): Promise<void> {
     return new Promise(resolve => {
-      this.#watch = store.watch(this.#keys.members, {
+      this.#watch = this.#context.store.watch(this.#context.keys.members, {
         onReset: (entries, revision) => {
           this.#seenUpTo = revision
           this.#reset(entries)
@@ -124,13 +122,13 @@ export class Membership {
   }
 
   isLive(nodeId: NodeId, incarnation: Incarnation): boolean {
-    const key = this.#keys.member(nodeId, incarnation)
+    const key = this.#context.keys.member(nodeId, incarnation)
     return this.#members.has(key) || this.#kept.has(key)
   }
 
   /** False for a member whose key is gone, and that stays only because it is still running. */
   isRegistered({ nodeId, incarnation }: Member): boolean {
-    return this.#members.has(this.#keys.member(nodeId, incarnation))
+    return this.#members.has(this.#context.keys.member(nodeId, incarnation))
   }
 
   close(): void {
@@ -176,10 +174,10 @@ export class Membership {
 
   /** Caches a member key. Returns true if anything other than the member's load changed. */
   #put({ key, value, modRevision }: CoordinationEntry): boolean {
-    const name = this.#keys.parseMember(key)
+    const name = this.#context.keys.parseMember(key)
     const member = name && decodeMember(name.nodeId, name.incarnation, value)
     if (member === undefined) {
-      this.#logger.warn('ignoring a member key in an unrecognized format', {
+      this.#context.logger.warn('ignoring a member key in an unrecognized format', {
         event: 'coordination.member-key-invalid',
         key,
       })
@@ -189,7 +187,7 @@ export class Membership {
     if (before === undefined || before.isPending !== member.isPending)
       this.#lastJoinAt = Math.max(this.#lastJoinAt, modRevision)
     if (before === undefined && !isSupportedRelease(member))
-      this.#logger.error(describeRefused([member]), { event: 'member.refused', peer: member.nodeId })
+      this.#context.logger.error(describeRefused([member]), { event: 'member.refused', peer: member.nodeId })
     this.#members.set(key, member)
     this.#kept.delete(key)
     this.#sorted = undefined

@@ -21,10 +21,12 @@ interface ClusterEpochContext extends Pick<
 > {
   readonly memory: EpochMemory
   readonly owners: AwaitedOwners
-  /** The key that holds the epoch. */
-  readonly key: string
   /** The highest revision the store has returned since it was last replaced. */
   revision(): number
+  /** The listener for store replacement. It must call `settle` before writing; `reason` is for logs. */
+  onReplaced(reason: string): void
+  /** Called when this node has claimed all its sessions in the current epoch. */
+  onClaimed(): void
 }
 
 const SAVE_MS = 10_000
@@ -35,8 +37,6 @@ const CLAIMED_AFTER_MS = 15_000
 
 export class ClusterEpoch {
   readonly #context: ClusterEpochContext
-  #onReplaced: (reason: string) => void = () => undefined
-  #onClaimed: () => void = () => undefined
   #remembered: EpochMark | undefined
   #saved: EpochMark | undefined
   #current = 0
@@ -58,16 +58,6 @@ export class ClusterEpoch {
 
   constructor(context: ClusterEpochContext) {
     this.#context = context
-  }
-
-  /** Sets the only listener for store replacement. It must call `settle` before writing; `reason` is for logs. */
-  onReplaced(listener: (reason: string) => void): void {
-    this.#onReplaced = listener
-  }
-
-  /** Sets the only listener that is called when this node has claimed all its sessions in the current epoch. */
-  onClaimed(listener: () => void): void {
-    this.#onClaimed = listener
   }
 
   /** The epoch that this node has adopted; 0 before the first `settle`. */
@@ -95,7 +85,7 @@ export class ClusterEpoch {
   noteClaimed(epoch: number): void {
     this.#claimed = Math.max(this.#claimed, epoch)
     this.#save()
-    this.#onClaimed()
+    this.#context.onClaimed()
     this.#awaiting?.cancel()
     this.#awaiting = this.#context.clock.schedule(CLAIMED_AFTER_MS, () => this.#warnAboutAwaited())
   }
@@ -198,10 +188,10 @@ export class ClusterEpoch {
 
   /** Watches for other nodes raising the epoch, and periodically persists the revision. Call after `settle`. */
   start(): void {
-    const { store, clock, key } = this.#context
-    this.#watch = store.watch(key, {
+    const { store, clock, keys } = this.#context
+    this.#watch = store.watch(keys.epoch, {
       onReset: (entries, revision) => {
-        const entry = entries.find(({ key: found }) => found === key)
+        const entry = entries.find(({ key }) => key === keys.epoch)
         const isOlder = decodeEpoch(entry) < this.#current
         // An older epoch at or after `#currentAtRevision` means a different store, not a lagging watch. Remember that, because
         // another node may raise the epoch back to `current` before `settle` runs.
@@ -209,7 +199,7 @@ export class ClusterEpoch {
         this.#observe(entry)
       },
       onEvents: events => {
-        const last = events.findLast(event => keyOf(event) === key)
+        const last = events.findLast(event => keyOf(event) === keys.epoch)
         if (last !== undefined) this.#observe(last.type === 'put' ? last.entry : undefined)
       },
     })
@@ -232,8 +222,8 @@ export class ClusterEpoch {
   }
 
   async #read(): Promise<{ readonly entry: CoordinationEntry | undefined; readonly revision: number }> {
-    const { store, key } = this.#context
-    const { results, revision } = resultOf(await store.transact(readOnly([key])))
+    const { store, keys } = this.#context
+    const { results, revision } = resultOf(await store.transact(readOnly([keys.epoch])))
     return { entry: entryOf(results[0]), revision }
   }
 
@@ -270,7 +260,7 @@ export class ClusterEpoch {
         { event: 'coordination.store-replaced', epoch: this.#current },
       )
     this.#isAnnounced = true
-    this.#onReplaced(reason)
+    this.#context.onReplaced(reason)
   }
 
   #adopt(epoch: number, revision: number, reason: string): void {
@@ -297,7 +287,8 @@ export class ClusterEpoch {
     epoch: number,
     what: 'emptied' | 'restored',
   ): Promise<void> {
-    const { store, key, logger } = this.#context
+    const { store, keys, logger } = this.#context
+    const key = keys.epoch
     const value = new TextEncoder().encode(String(epoch))
     const compare = [isAtRevision(key, entry?.modRevision ?? 0)]
     const result = resultOf(

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { EmbeddedCoordinationStore } from '../../coordination/embedded/embedded-coordination-store.ts'
-import { ObservedStore } from '../../coordination/store/observed-store.ts'
+import { observeRevisions } from '../../coordination/store/observed-store.ts'
 import { decodeOwnership } from '../../coordination/records/session-record.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import type { FencingToken } from '../../core/ids.ts'
@@ -27,7 +27,7 @@ describe('synchronous session claims in an in-process coordination store', () =>
   })
 
   const member = async (nodeId: string, incarnation: number): Promise<Claimant> => {
-    const claimant = new Claimant(rig, nodeId, { store: new ObservedStore(store) })
+    const claimant = new Claimant(rig, nodeId, { store: observeRevisions(store, () => undefined) })
     const value = new Uint8Array()
     const key = keys.member(nodeId, incarnation)
     await rig.settled(store.transact({ compare: [], success: [{ type: 'put', key, value }], failure: [] }))

@@ -39,17 +39,20 @@ describe('ClusterEpoch', () => {
       },
     }
     const memory = { load: () => Promise.resolve(undefined), save() {} }
-    const context = { store, clock, logger: new RecordingLogger(), memory, key: 'epoch', revision: () => 0 }
+    const context = { store, clock, logger: new RecordingLogger(), memory, revision: () => 0 }
+    const keys = new CoordinationKeys('test')
     const epoch = new ClusterEpoch({
       ...context,
-      keys: new CoordinationKeys('test'),
+      keys,
       nodeId: 'a',
       owners: new AwaitedOwners('a'),
+      onReplaced() {},
+      onClaimed() {},
     })
     await cluster.settled(epoch.settle())
     epoch.start()
     assert.equal(epoch.current, 1)
-    const [entry] = service.state.range('epoch') as [CoordinationEntry]
+    const [entry] = service.state.range(keys.epoch) as [CoordinationEntry]
     // A reset at a revision before the key was written may come from a lagging watch, so it does not raise the epoch.
     reset([], entry.modRevision - 1)
     await cluster.settled(epoch.settle())

@@ -8,14 +8,17 @@ describe('Membership', () => {
     const cluster = new SimCluster()
     const [a] = (await cluster.start('a')) as [SimNode]
     const watcher = (): Membership =>
-      new Membership(new CoordinationKeys('test'), a.logger, {
-        onChanged: () => undefined,
-        onKeyAbsent: () => undefined,
-        onRegistered: () => undefined,
-        staysWithoutKey: () => false,
-      })
+      new Membership(
+        { store: a.store, keys: new CoordinationKeys('test'), logger: a.logger },
+        {
+          onChanged: () => undefined,
+          onKeyAbsent: () => undefined,
+          onRegistered: () => undefined,
+          staysWithoutKey: () => false,
+        },
+      )
     const [early, late] = [watcher(), watcher()]
-    await cluster.settled(early.start(a.store, ''))
+    await cluster.settled(early.start(''))
     const joinOfA = early.lastJoinAt
     assert.ok(joinOfA > 0 && early.seenUpTo >= joinOfA)
     const [b] = (await cluster.start('b')) as [SimNode]
@@ -28,7 +31,7 @@ describe('Membership', () => {
     assert.equal(early.lastJoinAt, joinOfB)
     await b.kill()
     await cluster.advance(LEASE_TTL_MS + 1000)
-    await cluster.settled(late.start(a.store, ''))
+    await cluster.settled(late.start(''))
     assert.ok(late.seenUpTo >= joinOfB)
     // A pending member joins by rewriting its key, so a first read must count any write.
     assert.ok(late.lastJoinAt > joinOfB && late.lastJoinAt <= late.seenUpTo)
