@@ -93,12 +93,16 @@ const RACES_LOST_MAX = 8
 const RELEASE_WAIT_MS = 200
 
 export class ClaimContest {
+  unsettled: UnsettledWrites
+  /** The owner whose failover or restart caused the claim to be refused, if any. */
+  awaited: NodeId | undefined
+  /** The dead owner from which a successful claim took the session, if any. */
+  takenFrom: NodeId | undefined
   readonly #context: ContestContext
   readonly #request: ClaimRequest
   readonly #will: Uint8Array | undefined
   readonly #endMs: number
   #backoff: Backoff | undefined
-  #unsettled: UnsettledWrites
   readonly #epoch: number
   #observation: RecordObservation = UNSEEN
   #racesLost = 0
@@ -106,8 +110,6 @@ export class ClaimContest {
   #skipsBackoff = false
   /** When a remote owner was first asked, by `Clock.now`. */
   #askedAtMs: number | undefined
-  #awaited: NodeId | undefined
-  #takenFrom: NodeId | undefined
   #hasAwaitedRelease = false
 
   /**
@@ -121,7 +123,7 @@ export class ClaimContest {
     unsettled = NOTHING_UNSETTLED,
     previous?: ClaimContest,
   ) {
-    this.#unsettled = unsettled
+    this.unsettled = unsettled
     this.#context = context
     this.#request = request
     this.#will = will
@@ -134,23 +136,9 @@ export class ClaimContest {
     }
   }
 
-  get unsettled(): UnsettledWrites {
-    return this.#unsettled
-  }
-
   /** The tag of the user that a successful claim binds the session to. */
   get user(): string | undefined {
     return this.#request.keepsUser === true ? this.#observation.owner?.user : this.#request.user
-  }
-
-  /** The owner whose failover or restart caused the claim to be refused, if any. */
-  get awaited(): NodeId | undefined {
-    return this.#awaited
-  }
-
-  /** The dead owner from which a successful claim took the session, if any. */
-  get takenFrom(): NodeId | undefined {
-    return this.#takenFrom
   }
 
   get isAbandoned(): boolean {
@@ -166,7 +154,7 @@ export class ClaimContest {
         this.#noteTakeover(step)
         return step
       }
-      const isFinal = FINAL_REFUSALS.has(step) || this.#awaited !== undefined
+      const isFinal = FINAL_REFUSALS.has(step) || this.awaited !== undefined
       const isOver = this.#context.clock.now() >= this.#endMs
       if (isFinal || isOver || this.#racesLost > RACES_LOST_MAX) return { status: 'refused', reason: step }
       if (!this.#skipsBackoff) await this.#pause()
@@ -282,7 +270,7 @@ export class ClaimContest {
 
   async #onUnreachable(nodeId: NodeId): Promise<ClaimRefusal> {
     if (this.#context.isArriving(nodeId)) {
-      this.#awaited = nodeId
+      this.awaited = nodeId
       return 'owner-unreachable'
     }
     const leftMs = Math.max(0, this.#endMs - this.#context.clock.now())
@@ -301,7 +289,7 @@ export class ClaimContest {
   #isStillStaged(): boolean {
     if (this.#request.cleanStart || !this.#context.isStaged(this.#request.clientId)) return false
     const { modRevision } = this.#observation
-    return [...this.#unsettled.values()].some(({ consentedAt }) => consentedAt === modRevision)
+    return [...this.unsettled.values()].some(({ consentedAt }) => consentedAt === modRevision)
   }
 
   async #takeFromDead(owner: StoredOwnership): Promise<ClaimAnswer | ClaimRefusal> {
@@ -329,7 +317,7 @@ export class ClaimContest {
 
   /** Ends the contest. `SessionClaims` starts another one after the failover. */
   #awaitFailover({ node }: StoredOwnership): ClaimRefusal {
-    this.#awaited = node
+    this.awaited = node
     return 'owner-lost'
   }
 
@@ -359,7 +347,7 @@ export class ClaimContest {
     if (this.#mayBeElsewhere(kind, gain) && this.#context.isAwaitingOwners()) return 'owner-lost'
     const recording = willDecision === 'due' ? previousWills.recordDeath(this.#observation) : undefined
     if (recording !== undefined && !(await recording)) return 'unavailable'
-    const isSettling = owner !== undefined && this.#unsettled.has(owner.nonce)
+    const isSettling = owner !== undefined && this.unsettled.has(owner.nonce)
     const sinceMs = clock.wallNow()
     const swap = {
       self,
@@ -382,18 +370,18 @@ export class ClaimContest {
       this.#onLost(toObservation(owner, outcome.result))
       return 'contended'
     }
-    if (outcome.outcome === 'unknown') this.#unsettled = new Map([...this.#unsettled, [nonce, gain]])
+    if (outcome.outcome === 'unknown') this.unsettled = new Map([...this.unsettled, [nonce, gain]])
     const revision = outcome.outcome === 'done' ? outcome.result.revision : await this.#readBack(nonce)
     if (revision === undefined) return 'unavailable'
     if (gain.dueWill !== undefined)
       await previousWills.publish(gain.dueWill, isSettling ? modRevision : revision)
     // The lease was lost or the store replaced meanwhile, so another node may own the session. Keep migrated state for a later attempt.
     if (this.#context.generation() !== startedIn) {
-      this.#unsettled = new Map([...this.#unsettled, [nonce, gain]])
+      this.unsettled = new Map([...this.unsettled, [nonce, gain]])
       return this.#rereadAndRefuse('contended')
     }
     stats.claimed++
-    if (kind === 'dead') this.#takenFrom = owner?.node
+    if (kind === 'dead') this.takenFrom = owner?.node
     const { resumableToken, isTransferred } = gain
     return { status: 'claimed', token: { epoch: self.epoch, revision }, resumableToken, isTransferred }
   }
@@ -416,7 +404,7 @@ export class ClaimContest {
       return { resumableToken: undefined, isTransferred, consentedAt: this.#observation.modRevision }
     }
     if (owner === undefined || kind !== 'own') return NO_GAIN
-    return this.#unsettled.get(owner.nonce) ?? { resumableToken: owner.token, isTransferred: false }
+    return this.unsettled.get(owner.nonce) ?? { resumableToken: owner.token, isTransferred: false }
   }
 
   /**

@@ -12,19 +12,15 @@ interface Wait {
  * Invariant: all claims waiting for one owner share one promise and one timer, however many clients it had.
  */
 export class OwnerWaits {
+  isClosed = false
   readonly #clock: Clock
   readonly #isAwaited: (nodeId: NodeId) => boolean
   readonly #waits = new Map<NodeId, Wait>()
-  #isClosed = false
 
   /** `isAwaited` is true while claims should keep waiting for the node. */
   constructor(clock: Clock, isAwaited: (nodeId: NodeId) => boolean) {
     this.#clock = clock
     this.#isAwaited = isAwaited
-  }
-
-  get isClosed(): boolean {
-    return this.#isClosed
   }
 
   /**
@@ -51,7 +47,7 @@ export class OwnerWaits {
   }
 
   close(): void {
-    this.#isClosed = true
+    this.isClosed = true
     for (const wait of this.#waits.values()) wait.end()
   }
 }

@@ -15,11 +15,12 @@ export const KEPT_HISTORY_MS = 5 * 60_000
 
 export class LeaderCompaction {
   readonly stats = { compactions: 0, compactionsFailed: 0 }
+  /** The store's size as last read in this term. */
+  size: CoordinationStoreStatus | undefined
   readonly #context: LeaderContext
   /** Revisions read in this term, with each read's `Clock.now` time, oldest first. Those below the compaction target are dropped. */
   #seen: { readonly atMs: number; readonly revision: number }[] = []
   #nextAtMs = 0
-  #size: CoordinationStoreStatus | undefined
   /** True if a persistent refusal has been logged since the last successful compaction. */
   #isRefused = false
 
@@ -27,16 +28,11 @@ export class LeaderCompaction {
     this.#context = context
   }
 
-  /** The store's size as last read in this term. */
-  get size(): CoordinationStoreStatus | undefined {
-    return this.#size
-  }
-
   /** Resets the state for a new term. */
   open(): void {
     this.#seen = []
     this.#nextAtMs = 0
-    this.#size = undefined
+    this.size = undefined
   }
 
   /** If due, reads the store's size and compacts. Throws TermOver, or COORDINATION_UNAVAILABLE if a read fails. */
@@ -45,7 +41,7 @@ export class LeaderCompaction {
     const nowMs = clock.now()
     if (nowMs < this.#nextAtMs) return
     const { revision } = await term.read(store.get(keys.leader))
-    this.#size = await term.read(store.status())
+    this.size = await term.read(store.status())
     this.#nextAtMs = nowMs + COMPACTION_INTERVAL_MS
     this.#seen.push({ atMs: nowMs, revision })
     const old = this.#seen.filter(({ atMs }) => atMs <= nowMs - KEPT_HISTORY_MS)

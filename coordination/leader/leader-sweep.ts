@@ -54,6 +54,8 @@ const RECOVERY_MS = 60_000
 
 export class LeaderSweep {
   readonly stats = { bucketsRead: 0, sessionsEnded: 0 }
+  /** The last complete census of this term. */
+  census: Census | undefined
   readonly #context: DutyContext
   /** Per bucket: the earliest time at which work may be due, by `Timeline.now`. */
   readonly #dueAtMs = new Float64Array(SESSION_BUCKETS)
@@ -69,16 +71,10 @@ export class LeaderSweep {
   #toCount = 0
   #nextCensusAtMs = 0
   #counting = { startedAtMs: 0, sessions: new Map<string, number>(), nodes: new Map<string, number>() }
-  #census: Census | undefined
 
   constructor(context: DutyContext) {
     this.#context = context
     this.#censusIntervalMs = Math.min(CENSUS_INTERVAL_MS, context.memberHorizonMs)
-  }
-
-  /** The last complete census of this term. */
-  get census(): Census | undefined {
-    return this.#census
   }
 
   /** Resets for a new term. The first pass starts at a random bucket, so that short terms cover different buckets. */
@@ -88,7 +84,7 @@ export class LeaderSweep {
     this.#earliestMs = Infinity
     this.#noted = new WeakSet()
     this.#postponed.clear()
-    this.#census = undefined
+    this.census = undefined
     this.#toCount = 0
     this.#nextCensusAtMs = 0
   }
@@ -194,7 +190,7 @@ export class LeaderSweep {
     this.#cursor = (this.#cursor + 1) % SESSION_BUCKETS
     if (--this.#toCount > 0) return
     const { clock } = this.#context
-    this.#census = { startedAtMs, endedAtMs: clock.wallNow(), sessions, sessionsOfNode: nodes }
+    this.census = { startedAtMs, endedAtMs: clock.wallNow(), sessions, sessionsOfNode: nodes }
     const records = [...nodes.values()].reduce((sum, count) => sum + count, 0)
     const dueAtMs = Math.min(this.#nextCensusAtMs, clock.now() + records * CENSUS_INTERVAL_PER_RECORD_MS)
     this.#nextCensusAtMs = Math.max(dueAtMs, clock.now() + this.#censusIntervalMs)

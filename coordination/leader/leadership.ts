@@ -59,6 +59,8 @@ export class Leadership {
     /** Campaigns whose transaction did not complete. Losing to another node does not count. */
     campaignsFailed: 0,
   }
+  /** The last few earlier terms seen by this node, oldest first. */
+  previous: readonly PastTerm[] = []
   readonly #context: LeadershipContext
   readonly #listener: LeadershipListener
   #candidate: Candidate | undefined
@@ -67,7 +69,6 @@ export class Leadership {
   #current: Term | undefined
   /** When this node learned of the current term, by `Clock.now`. */
   #currentSinceMs = 0
-  #previous: PastTerm[] = []
   /** The lease of the latest campaign. */
   #leaseId: string | undefined
   /** The term this node stepped down from, whose key may still be in the store. */
@@ -92,11 +93,6 @@ export class Leadership {
   /** Ms since this node learned of the current term; 0 without a leader. */
   get termAgeMs(): number {
     return this.#current === undefined ? 0 : this.#context.clock.now() - this.#currentSinceMs
-  }
-
-  /** The last few earlier terms seen by this node, oldest first. */
-  get previous(): readonly PastTerm[] {
-    return this.#previous
   }
 
   /** True if the store last reported this process as the leader, and it has not stepped down. */
@@ -159,7 +155,7 @@ export class Leadership {
     this.#currentSinceMs = this.#context.clock.now()
     if (this.#isLeading) this.#depose()
     if (this.#current !== undefined) {
-      this.#previous = [...this.#previous, { ...this.#current, untilMs: nowMs }].slice(-PAST_TERMS_MAX)
+      this.previous = [...this.previous, { ...this.#current, untilMs: nowMs }].slice(-PAST_TERMS_MAX)
     }
     this.#current = entry && {
       leader: new TextDecoder().decode(entry.value),

@@ -30,6 +30,15 @@ export interface MembershipListener {
 type MembershipContext = Pick<CoordinationContext, 'store' | 'keys' | 'logger'>
 
 export class Membership {
+  /** Store revision up to which all joins have been seen. */
+  seenUpTo = 0
+  /**
+   * Store revision of the latest join: the last write that made a key a member's, or at a watch reset the last write of any.
+   * Another node has caught up with these joins once its `seenUpTo` reaches this revision.
+   */
+  lastJoinAt = 0
+  /** Increases whenever an incarnation may have come and gone without being listed: at a watch reset, or within one batch of events. */
+  gaps = 0
   readonly #context: MembershipContext
   readonly #listener: MembershipListener
   #members = new Map<string, Member>()
@@ -38,9 +47,6 @@ export class Membership {
   /** Caches `list()` and `withPending()`. */
   #sorted: { readonly joined: readonly Member[]; readonly all: readonly Member[] } | undefined
   #watch: CoordinationWatch | undefined
-  #seenUpTo = 0
-  #lastJoinAt = 0
-  #gaps = 0
 
   constructor(context: MembershipContext, listener: MembershipListener) {
     this.#context = context
@@ -52,35 +58,17 @@ export class Membership {
     return new Promise(resolve => {
       this.#watch = this.#context.store.watch(this.#context.keys.members, {
         onReset: (entries, revision) => {
-          this.#seenUpTo = revision
+          this.seenUpTo = revision
           this.#reset(entries)
           if (!this.#members.has(ownKey)) this.#listener.onKeyAbsent(ownKey, revision)
           resolve()
         },
         onEvents: (events, revision) => {
-          this.#seenUpTo = revision
+          this.seenUpTo = revision
           this.#apply(events)
         },
       })
     })
-  }
-
-  /** Store revision up to which all joins have been seen. */
-  get seenUpTo(): number {
-    return this.#seenUpTo
-  }
-
-  /**
-   * Store revision of the latest join: the last write that made a key a member's, or at a watch reset the last write of any.
-   * Another node has caught up with these joins once its `seenUpTo` reaches this revision.
-   */
-  get lastJoinAt(): number {
-    return this.#lastJoinAt
-  }
-
-  /** Increases whenever an incarnation may have come and gone without being listed: at a watch reset, or within one batch of events. */
-  get gaps(): number {
-    return this.#gaps
   }
 
   /** Live members sorted by node id, except the refused and the pending ones. */
@@ -138,8 +126,8 @@ export class Membership {
   #reset(entries: readonly CoordinationEntry[]): void {
     const before = this.#members
     this.#members = new Map()
-    this.#lastJoinAt = 0
-    this.#gaps++
+    this.lastJoinAt = 0
+    this.gaps++
     for (const entry of entries) this.#put(entry)
     for (const [key, member] of before) if (!this.#members.has(key)) this.#keep(key, member)
     this.#sorted = undefined
@@ -147,7 +135,7 @@ export class Membership {
   }
 
   #apply(events: readonly CoordinationEvent[]): void {
-    if (events.some(event => event.type === 'delete' && !this.#members.has(event.key))) this.#gaps++
+    if (events.some(event => event.type === 'delete' && !this.#members.has(event.key))) this.gaps++
     let hasChanged = false
     for (const event of events) {
       const isOther = event.type === 'put' ? this.#put(event.entry) : this.#remove(event.key)
@@ -185,7 +173,7 @@ export class Membership {
     }
     const before = this.#members.get(key)
     if (before === undefined || before.isPending !== member.isPending)
-      this.#lastJoinAt = Math.max(this.#lastJoinAt, modRevision)
+      this.lastJoinAt = Math.max(this.lastJoinAt, modRevision)
     if (before === undefined && !isSupportedRelease(member))
       this.#context.logger.error(describeRefused([member]), { event: 'member.refused', peer: member.nodeId })
     this.#members.set(key, member)

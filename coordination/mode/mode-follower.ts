@@ -70,14 +70,15 @@ export class ModeFollower {
     aborted: 0,
   }
   readonly quota: QuotaGuard
+  record: ModeRecord | undefined
+  /** Mod revision of the record as last seen; 0 without one. */
+  revision = 0
   readonly #context: FollowerContext
   readonly #backoff: Backoff
   readonly #acks = new Map<string, ModeAck>()
   readonly #known: (() => void)[] = []
   readonly #recordListeners: RecordListener[] = []
   #watch: CoordinationWatch | undefined
-  #record: ModeRecord | undefined
-  #revision = 0
   #feeds: InterestFeedSwitch | undefined
   #forecast: (() => EtcdLoad) | undefined
   /** This node's progress in the switch phase of the current mode record. */
@@ -99,15 +100,6 @@ export class ModeFollower {
       },
       onChanged: () => this.#follow(),
     })
-  }
-
-  get record(): ModeRecord | undefined {
-    return this.#record
-  }
-
-  /** Mod revision of the record as last seen; 0 without one. */
-  get revision(): number {
-    return this.#revision
   }
 
   /** Sets the listener that is called when the record or an acknowledgement has changed. */
@@ -143,7 +135,7 @@ export class ModeFollower {
 
   status(): ModeStatus {
     const { initialMode, members } = this.#context
-    const record = this.#record
+    const record = this.record
     if (record === undefined) return { mode: initialMode, epoch: 0, current: undefined, last: undefined }
     const { mode, epoch, current, last } = record
     const paused = this.quota.pauseReason
@@ -169,7 +161,7 @@ export class ModeFollower {
   /** Makes the checks of `request` without writing. Rejects with COORDINATION_UNAVAILABLE. */
   async check(to: SubscriptionMode, bytes: number): Promise<SwitchCheck> {
     const store = await this.#context.store.status()
-    const record = this.#record
+    const record = this.record
     if (record === undefined) return { store, refusal: NOT_SET }
     const { current, mode } = record
     if (current !== undefined) return { store, refusal: current.to === to ? undefined : busyWith(current.to) }
@@ -253,10 +245,10 @@ export class ModeFollower {
       })
       return
     }
-    this.#revision = entry?.modRevision ?? 0
+    this.revision = entry?.modRevision ?? 0
     if (record === undefined) return
-    const before = this.#record
-    this.#record = record
+    const before = this.record
+    this.record = record
     if (before !== undefined && record.epoch > before.epoch) this.#report(before, record)
     for (const listener of this.#recordListeners) listener(record, before)
     for (const resolve of this.#known.splice(0)) resolve()
@@ -288,14 +280,14 @@ export class ModeFollower {
   }
 
   #follow(): void {
-    const record = this.#record
+    const record = this.record
     if (this.#feeds === undefined || record === undefined || this.#isClosed) return
     const plan = planOf(record)
     if (plan.writes.includes('etcd')) this.quota.start()
     else this.quota.stop()
     this.#progress = NO_PROGRESS
     this.#feeds.follow({ ...plan, isEtcdPaused: this.quota.pauseReason !== undefined }, progress => {
-      if (this.#record?.epoch !== record.epoch) return
+      if (this.record?.epoch !== record.epoch) return
       this.#progress = progress
       if (progress.isStoreFull) this.quota.onRefused()
       this.#settle()
@@ -312,10 +304,10 @@ export class ModeFollower {
   }
 
   #dueWrite(): (() => Promise<boolean>) | undefined {
-    if (this.#revision === 0) return () => this.#create()
-    if (this.#record !== undefined && this.quota.pauseReason !== undefined) {
+    if (this.revision === 0) return () => this.#create()
+    if (this.record !== undefined && this.quota.pauseReason !== undefined) {
       // A paused member has no records to compare. It advances the switch itself, because a leader on 0.4.0 would wait and then abort.
-      const next = withoutComparison(this.#record, this.#context.clock.wallNow())
+      const next = withoutComparison(this.record, this.#context.clock.wallNow())
       if (next !== undefined) return () => this.#replace(next)
     }
     return this.#isAckDue() ? () => this.#acknowledge() : undefined
@@ -335,7 +327,7 @@ export class ModeFollower {
   }
 
   #create(): Promise<boolean> {
-    const { mode, epoch } = this.#record ?? { mode: this.#context.initialMode, epoch: 0 }
+    const { mode, epoch } = this.record ?? { mode: this.#context.initialMode, epoch: 0 }
     return this.#replace({ mode, epoch: epoch + 1, current: undefined, last: undefined })
   }
 
@@ -343,7 +335,7 @@ export class ModeFollower {
   async #replace(record: ModeRecord): Promise<boolean> {
     const { store, keys, nodeId, incarnation } = this.#context
     const outcome = await store.transact({
-      compare: [isAtRevision(keys.mode, this.#revision), isPresent(keys.member(nodeId, incarnation()))],
+      compare: [isAtRevision(keys.mode, this.revision), isPresent(keys.member(nodeId, incarnation()))],
       success: [{ type: 'put', key: keys.mode, value: encodeMode(record) }],
       failure: [],
     })
@@ -364,7 +356,7 @@ export class ModeFollower {
 
   #ackDue(): ModeAck | undefined {
     const { isDone, compared } = this.#progress
-    const record = this.#record
+    const record = this.record
     const fault =
       this.#progress.fault ?? (record?.current?.to === 'etcd' ? this.quota.pauseReason : undefined)
     if (record?.current === undefined || !(isDone || fault !== undefined)) return undefined

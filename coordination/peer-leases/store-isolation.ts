@@ -14,17 +14,13 @@ interface StoreIsolationContext extends Pick<CoordinationContext, 'clock' | 'log
 }
 
 export class StoreIsolation {
+  isIsolated = false
   readonly #context: StoreIsolationContext
   /** Monotonic ms since when most machines have reached the store and this one has not. */
   #sinceMs: number | undefined
-  #isIsolated = false
 
   constructor(context: StoreIsolationContext) {
     this.#context = context
-  }
-
-  get isIsolated(): boolean {
-    return this.#isIsolated
   }
 
   /** Call several times per second. */
@@ -32,9 +28,9 @@ export class StoreIsolation {
     const { clock, logger, delayMs } = this.#context
     const nowMs = clock.now()
     this.#sinceMs = this.#isMachineIsolated(isOnPeerLeases) ? (this.#sinceMs ?? nowMs) : undefined
-    const wasIsolated = this.#isIsolated
-    this.#isIsolated = this.#sinceMs !== undefined && nowMs - this.#sinceMs >= delayMs
-    if (this.#isIsolated && !wasIsolated)
+    const wasIsolated = this.isIsolated
+    this.isIsolated = this.#sinceMs !== undefined && nowMs - this.#sinceMs >= delayMs
+    if (this.isIsolated && !wasIsolated)
       logger.warn(
         'this node cannot reach etcd although most machines can, so it fails readiness; check its firewall rules and coordination.etcd.endpoints',
         { event: 'node.isolated-from-etcd' },

@@ -15,11 +15,12 @@ const LONGEST_PAUSE_MS = 5000
  * recovery. Invariant: the refusal ends only when the store would accept a write; a successful read is not enough.
  */
 export class PersistentRefusal {
+  /** The latest refusal, with advice for the operator; undefined while there is none. */
+  reason: string | undefined
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #backoff: Backoff
   readonly #probe: () => Promise<CoordinationOutcome>
-  #reason: string | undefined
   #timer: Timer | undefined
   #isClosed = false
 
@@ -31,15 +32,10 @@ export class PersistentRefusal {
     this.#probe = probe
   }
 
-  /** The latest refusal, with advice for the operator; undefined while there is none. */
-  get reason(): string | undefined {
-    return this.#reason
-  }
-
   /** Records a store refusal that applies to other requests too. The first one is logged and starts the probing. */
   met(reason: string): void {
-    const isNew = this.#reason === undefined
-    this.#reason = reason
+    const isNew = this.reason === undefined
+    this.reason = reason
     if (!isNew || this.#isClosed) return
     this.#logger.warn(
       'the coordination store refuses requests from this node; new sessions are refused until that is fixed',
@@ -65,7 +61,7 @@ export class PersistentRefusal {
       this.#askLater()
       return
     }
-    this.#reason = undefined
+    this.reason = undefined
     this.#logger.info('the coordination store accepts requests from this node again', {
       event: 'coordination.accepted',
     })

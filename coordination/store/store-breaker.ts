@@ -19,10 +19,10 @@ export type BreakerState = 'closed' | 'open' | 'half-open'
  * the next call is admitted.
  */
 export class StoreBreaker {
+  state: BreakerState = 'closed'
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #backoff: Backoff
-  #state: BreakerState = 'closed'
   #failures = 0
   #retryAtMs = 0
   #lastReason = ''
@@ -35,15 +35,11 @@ export class StoreBreaker {
     this.#backoff = new Backoff(clock, random, FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
   }
 
-  get state(): BreakerState {
-    return this.#state
-  }
-
   /** Returns why a call is rejected, or undefined if it may proceed. An admitted call must report its outcome. */
   refusal(): string | undefined {
-    if (this.#state === 'closed') return undefined
-    if (this.#state === 'open' && this.#clock.now() >= this.#retryAtMs) {
-      this.#state = 'half-open'
+    if (this.state === 'closed') return undefined
+    if (this.state === 'open' && this.#clock.now() >= this.#retryAtMs) {
+      this.state = 'half-open'
       return undefined
     }
     return `the coordination store failed ${this.#failures} times in a row, so the circuit breaker is open; last error: ${this.#lastReason}`
@@ -51,8 +47,8 @@ export class StoreBreaker {
 
   succeeded(): void {
     this.#failures = 0
-    if (this.#state === 'closed') return
-    this.#state = 'closed'
+    if (this.state === 'closed') return
+    this.state = 'closed'
     this.#backoff.reset()
     this.#logger.info('the coordination store has recovered; circuit breaker closed', {
       event: 'coordination.breaker-closed',
@@ -61,15 +57,15 @@ export class StoreBreaker {
 
   /** Reports the failure of a call that bypasses the breaker. It counts towards opening but is not a probe. */
   missed(reason: string): void {
-    if (this.#state === 'closed') this.failed(reason)
+    if (this.state === 'closed') this.failed(reason)
   }
 
   failed(reason: string): void {
     this.#failures++
     this.#lastReason = reason
     // A late failure of a call that started before the breaker opened must not extend the pause.
-    if (this.#state === 'open') return
-    if (this.#state === 'closed') {
+    if (this.state === 'open') return
+    if (this.state === 'closed') {
       if (this.#failures < FAILURES_TO_OPEN) return
       this.opened++
       this.#logger.warn(
@@ -81,13 +77,13 @@ export class StoreBreaker {
         },
       )
     }
-    this.#state = 'open'
+    this.state = 'open'
     this.#retryAtMs = this.#clock.now() + this.#backoff.next()
   }
 
   /** Reports a response to a call that bypasses the breaker. Resets the failure count, or ends an open pause. */
   reached(): void {
-    if (this.#state === 'closed') this.#failures = 0
+    if (this.state === 'closed') this.#failures = 0
     else this.#retryAtMs = this.#clock.now()
   }
 }

@@ -21,11 +21,12 @@ export type StoreSizeReader = Pick<StoreSize, 'status' | 'isNearQuota' | 'refres
  * store does not respond, the last known status applies.
  */
 export class StoreSize {
+  /** The last status received; undefined before the first response. */
+  status: CoordinationStoreStatus | undefined
   readonly #store: Pick<CoordinationStore, 'status'>
   readonly #clock: Clock
   readonly #random: Random
   readonly #logger: Logger
-  #status: CoordinationStoreStatus | undefined
   #fullness: string | undefined
   #timer: Timer | undefined
   #closed = false
@@ -45,11 +46,6 @@ export class StoreSize {
   close(): void {
     this.#closed = true
     this.#timer?.cancel()
-  }
-
-  /** The last status received; undefined before the first response. */
-  get status(): CoordinationStoreStatus | undefined {
-    return this.#status
   }
 
   /** True if new persistent sessions must be refused. */
@@ -78,7 +74,7 @@ export class StoreSize {
 
   #learn(status: CoordinationStoreStatus): void {
     const before = this.#fullness
-    this.#status = status
+    this.status = status
     this.#fullness = fullnessOf(status)
     if (before === undefined && this.#fullness !== undefined) {
       this.#logger.warn(

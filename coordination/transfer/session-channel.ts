@@ -47,12 +47,13 @@ const OPENING_BRACE = 0x7b
 export class SessionChannel {
   readonly piggybacking: Piggybacking
   readonly attached: AttachedPayloads
+  /** Links closed because a member exceeded its rate limit. */
+  flooded = 0
   readonly #transport: PeerTransport
   readonly #clock: Clock
   readonly #frameHandlers = new Map<string, SessionFrameHandler>()
   readonly #bytesHandlers = new Map<number, SessionBytesHandler>()
   readonly #allowances = new Map<NodeId, Allowance>()
-  #flooded = 0
 
   constructor(transport: PeerTransport, clock: Clock) {
     this.#transport = transport
@@ -61,11 +62,6 @@ export class SessionChannel {
     this.attached = new AttachedPayloads(transport, clock, (nodeId, frame) => this.sendBytes(nodeId, frame))
     this.onBytes(ATTACHMENTS_BYTE, (from, bytes) => this.#onAttachments(from, bytes))
     transport.onFrame('session', (from, frame) => this.#onFrame(from, frame))
-  }
-
-  /** Links closed because a member exceeded its rate limit. */
-  get flooded(): number {
-    return this.#flooded
   }
 
   /** Registers the only handler for control frames of `type`. Call before the first frame can arrive. */
@@ -131,7 +127,7 @@ export class SessionChannel {
   }
 
   #onFlood(nodeId: NodeId, what: string): void {
-    this.#flooded++
+    this.flooded++
     this.#transport.disconnect(nodeId, `the member exceeded the rate limit for session ${what}`)
   }
 
