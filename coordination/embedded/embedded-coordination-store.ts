@@ -29,6 +29,12 @@ export interface EmbeddedCoordinationOptions {
   readonly timeoutMs?: number
 }
 
+const FAILURE_TEXTS: Readonly<Record<CommitFailure, string>> = {
+  late: 'the local store did not commit in time',
+  failed: 'the local store failed',
+  closed: 'the coordination store was closed before the write was committed',
+}
+
 /**
  * The in-process coordination store: `KeyValueState` made durable through a local `Store`.
  *
@@ -37,9 +43,7 @@ export interface EmbeddedCoordinationOptions {
  * describe are gone after a restart.
  */
 export class EmbeddedCoordinationStore implements CoordinationStore {
-  readonly #store: Store
-  readonly #clock: Clock
-  readonly #random: Random
+  readonly #options: EmbeddedCoordinationOptions
   readonly #state: KeyValueState
   readonly #disk: DiskImage
   readonly #watches: WatchHub
@@ -60,9 +64,7 @@ export class EmbeddedCoordinationStore implements CoordinationStore {
   }
 
   private constructor(options: EmbeddedCoordinationOptions, disk: DiskImage) {
-    this.#store = options.store
-    this.#clock = options.clock
-    this.#random = options.random
+    this.#options = options
     this.#disk = disk
     this.#state = new KeyValueState(disk.entries, disk.nextRevision)
     this.#followedRevision = this.#state.revision
@@ -96,7 +98,7 @@ export class EmbeddedCoordinationStore implements CoordinationStore {
     return new Promise(resolve => {
       this.#whenCommitted(failure => {
         if (failure === undefined) resolve({ outcome: 'done', result })
-        else resolve({ outcome: 'unknown', reason: failureText(failure) })
+        else resolve({ outcome: 'unknown', reason: FAILURE_TEXTS[failure] })
       })
     })
   }
@@ -116,14 +118,14 @@ export class EmbeddedCoordinationStore implements CoordinationStore {
   async grantLease(ttlMs: number): Promise<CoordinationLease> {
     this.#assertServing()
     const leaseId = this.#newLeaseId()
-    this.#state.grantLease(leaseId, ttlMs, this.#clock.now())
+    this.#state.grantLease(leaseId, ttlMs, this.#options.clock.now())
     this.#armExpiry()
     return { leaseId, ttlMs }
   }
 
   async keepAlive(leaseId: string): Promise<'alive' | 'expired'> {
     this.#assertServing()
-    const alive = this.#state.keepAlive(leaseId, this.#clock.now())
+    const alive = this.#state.keepAlive(leaseId, this.#options.clock.now())
     this.#armExpiry()
     if (alive) return 'alive'
     await this.#untilCommitted()
@@ -176,7 +178,8 @@ export class EmbeddedCoordinationStore implements CoordinationStore {
   }
 
   #newLeaseId(): string {
-    return `${(this.#random.uint32() & 0x7fffffff) + 1}${String(this.#random.uint32()).padStart(10, '0')}`
+    const { random } = this.#options
+    return `${(random.uint32() & 0x7fffffff) + 1}${String(random.uint32()).padStart(10, '0')}`
   }
 
   /** Appends the changes since the last call to the local store, omitting leased and volatile keys. */
@@ -188,7 +191,7 @@ export class EmbeddedCoordinationStore implements CoordinationStore {
     const batch = this.#disk.follow(changes, revision)
     if (batch.length > 0) {
       try {
-        this.#appended = this.#store.append(batch)
+        this.#appended = this.#options.store.append(batch)
       } catch (error) {
         this.#onFailed(`the local store rejects writes: ${errorMessage(error)}`)
         return
@@ -224,7 +227,7 @@ export class EmbeddedCoordinationStore implements CoordinationStore {
       this.#whenCommitted(failure => {
         if (failure === undefined) resolve()
         else if (failure === 'closed') reject(storeClosed())
-        else reject(new GrapevineError('COORDINATION_UNAVAILABLE', failureText(failure)))
+        else reject(new GrapevineError('COORDINATION_UNAVAILABLE', FAILURE_TEXTS[failure]))
       })
     })
   }
@@ -265,11 +268,12 @@ export class EmbeddedCoordinationStore implements CoordinationStore {
 
   /** Keeps one timer, for the lease that expires next. */
   #armExpiry(): void {
+    const { clock } = this.#options
     this.#expiry?.cancel()
     const nextMs = this.#state.nextExpiryMs
     if (nextMs === undefined || this.#closed || this.#fault !== undefined) return
-    this.#expiry = this.#clock.schedule(Math.max(0, nextMs - this.#clock.now()), () => {
-      this.#state.expireLeases(this.#clock.now())
+    this.#expiry = clock.schedule(Math.max(0, nextMs - clock.now()), () => {
+      this.#state.expireLeases(clock.now())
       this.#persist()
       this.#armExpiry()
     })
@@ -278,16 +282,5 @@ export class EmbeddedCoordinationStore implements CoordinationStore {
   #assertServing(): void {
     if (this.#closed) throw storeClosed()
     if (this.#fault !== undefined) throw new GrapevineError('COORDINATION_UNAVAILABLE', this.#fault)
-  }
-}
-
-function failureText(failure: CommitFailure): string {
-  switch (failure) {
-    case 'late':
-      return 'the local store did not commit in time'
-    case 'failed':
-      return 'the local store failed'
-    case 'closed':
-      return 'the coordination store was closed before the write was committed'
   }
 }

@@ -1,7 +1,4 @@
 import type { BasePorts } from '../../core/ports/base-ports.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
-import type { Random } from '../../core/ports/random.ts'
 import { Backoff, pause } from '../../core/backoff.ts'
 import type { EtcdClient } from './etcd-client.ts'
 import type { EtcdEndpoint, EtcdEndpoints } from './etcd-endpoints.ts'
@@ -25,9 +22,7 @@ type Answer<T> = { readonly value: T } | { readonly fault: EtcdFault }
 export class EtcdCalls {
   readonly #endpoints: EtcdEndpoints
   readonly #cluster: OneCluster
-  readonly #clock: Clock
-  readonly #random: Random
-  readonly #logger: Logger
+  readonly #ports: BasePorts
   readonly #timeoutMs: number
   /** Timeout for one attempt of an idempotent call, short enough that every endpoint gets a turn. */
   readonly #attemptMs: number
@@ -36,17 +31,10 @@ export class EtcdCalls {
   readonly #inFlight = new Map<Promise<unknown>, (closed: 'closed') => void>()
   #isClosed = false
 
-  constructor(
-    endpoints: EtcdEndpoints,
-    cluster: OneCluster,
-    timeoutMs: number,
-    { clock, random, logger }: BasePorts,
-  ) {
+  constructor(endpoints: EtcdEndpoints, cluster: OneCluster, timeoutMs: number, ports: BasePorts) {
     this.#endpoints = endpoints
     this.#cluster = cluster
-    this.#clock = clock
-    this.#random = random
-    this.#logger = logger
+    this.#ports = ports
     this.#timeoutMs = timeoutMs
     this.#attemptMs = timeoutMs / endpoints.all.length
   }
@@ -83,16 +71,17 @@ export class EtcdCalls {
 
   /** Tries the endpoints in turn. Resends after an unknown outcome only if `repeatable` is `unknown`. Never rejects. */
   async #attempt<T>(call: Call<T>, repeatable: 'notSent' | 'unknown'): Promise<Answer<T>> {
-    const endMs = this.#clock.now() + this.#timeoutMs
+    const { clock, random } = this.#ports
+    const endMs = clock.now() + this.#timeoutMs
     const attemptMs = repeatable === 'unknown' ? this.#attemptMs : this.#timeoutMs
-    const backoff = new Backoff(this.#clock, this.#random, RETRY_PAUSE_FIRST_MS, RETRY_PAUSE_MAX_MS)
+    const backoff = new Backoff(clock, random, RETRY_PAUSE_FIRST_MS, RETRY_PAUSE_MAX_MS)
     const endpointCount = this.#endpoints.all.length
     let logins = 0
     const faults = new Map<EtcdEndpoint, EtcdFault>()
     for (let attempt = 1; ; attempt++) {
       const endpoint = this.#endpoints.current
-      const leftMs = Math.min(attemptMs, endMs - this.#clock.now())
-      const wallMs = this.#clock.wallNow()
+      const leftMs = Math.min(attemptMs, endMs - clock.now())
+      const wallMs = clock.wallNow()
       let isSent = false
       try {
         await this.#cluster.admit(endpoint, wallMs + Math.min(leftMs, this.#attemptMs))
@@ -124,10 +113,10 @@ export class EtcdCalls {
           this.#endpoints.moveOnFrom(endpoint)
           if (attempt % endpointCount === 0) pauseMs = backoff.next()
         }
-        const isLast = this.#isClosed || this.#clock.now() + pauseMs >= endMs
+        const isLast = this.#isClosed || clock.now() + pauseMs >= endMs
         if (isLast || (kind === 'unknown' && repeatable === 'notSent'))
           return { fault: { ...mostInformative([...faults.values()]), kind } }
-        if (pauseMs > 0) await pause(this.#clock, pauseMs)
+        if (pauseMs > 0) await pause(clock, pauseMs)
       }
     }
   }
@@ -135,7 +124,7 @@ export class EtcdCalls {
   #skip(endpoint: EtcdEndpoint, reason: string): void {
     if (this.#skipped.has(endpoint)) return
     this.#skipped.add(endpoint)
-    this.#logger.warn('skipping an etcd endpoint that cannot serve requests', {
+    this.#ports.logger.warn('skipping an etcd endpoint that cannot serve requests', {
       event: 'etcd.endpoint-skipped',
       endpoint: endpoint.url,
       reason,

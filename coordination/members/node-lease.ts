@@ -5,10 +5,8 @@
  * monotonic and the wall clock, from when the last acknowledged request was sent, less a margin.
  */
 import { errorMessage } from '../../core/errors.ts'
-import type { Clock, Timer } from '../../core/ports/clock.ts'
-import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
+import type { Timer } from '../../core/ports/clock.ts'
 import type { LeaseRenewal, LeaseStandby } from '../../core/ports/lease-standby.ts'
-import type { Logger } from '../../core/ports/logger.ts'
 import { Deadline } from '../peer-leases/deadline.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
@@ -49,9 +47,7 @@ export interface NodeLeaseListener {
 const RETRY_MS = 500
 
 export class NodeLease {
-  readonly #store: CoordinationStore
-  readonly #clock: Clock
-  readonly #logger: Logger
+  readonly #context: NodeLeaseContext
   readonly #options: NodeLeaseOptions
   readonly #listener: NodeLeaseListener
   readonly #standby: LeaseStandby | undefined
@@ -62,18 +58,12 @@ export class NodeLease {
   #isFailing = false
   #isStopped = false
 
-  constructor(
-    { store, clock, logger, leaseStandby }: NodeLeaseContext,
-    options: NodeLeaseOptions,
-    listener: NodeLeaseListener,
-  ) {
-    this.#store = store
-    this.#clock = clock
-    this.#deadline = new Deadline(clock)
-    this.#logger = logger
+  constructor(context: NodeLeaseContext, options: NodeLeaseOptions, listener: NodeLeaseListener) {
+    this.#context = context
+    this.#deadline = new Deadline(context.clock)
     this.#options = options
     this.#listener = listener
-    this.#standby = (options.standbyMs ?? 0) > 0 ? leaseStandby : undefined
+    this.#standby = (options.standbyMs ?? 0) > 0 ? context.leaseStandby : undefined
     this.#standby?.onRenewed(renewal => this.#onStandbyRenewal(renewal))
   }
 
@@ -96,11 +86,12 @@ export class NodeLease {
 
   /** Obtains a new lease and starts renewing it. Rejects if the store does not respond. */
   async grant(): Promise<void> {
-    const sentMs = this.#clock.now()
-    const sentWallMs = this.#clock.wallNow()
-    const { leaseId, ttlMs } = await this.#store.grantLease(this.#options.leaseTtlMs)
+    const { store, clock } = this.#context
+    const sentMs = clock.now()
+    const sentWallMs = clock.wallNow()
+    const { leaseId, ttlMs } = await store.grantLease(this.#options.leaseTtlMs)
     if (this.#isStopped) {
-      await this.#store.revokeLease(leaseId)
+      await store.revokeLease(leaseId)
       return
     }
     this.#leaseId = leaseId
@@ -114,8 +105,8 @@ export class NodeLease {
   abandon(): void {
     const leaseId = this.#forget()
     if (leaseId === undefined) return
-    this.#store.revokeLease(leaseId).catch((error: unknown) => {
-      this.#logger.debug('could not revoke an abandoned lease; it will expire', {
+    this.#context.store.revokeLease(leaseId).catch((error: unknown) => {
+      this.#context.logger.debug('could not revoke an abandoned lease; it will expire', {
         event: 'lease.revoke-failed',
         reason: errorMessage(error),
       })
@@ -126,7 +117,7 @@ export class NodeLease {
   async leave(): Promise<void> {
     this.#isStopped = true
     const leaseId = this.#forget()
-    if (leaseId !== undefined) await this.#store.revokeLease(leaseId)
+    if (leaseId !== undefined) await this.#context.store.revokeLease(leaseId)
   }
 
   #forget(): string | undefined {
@@ -140,14 +131,14 @@ export class NodeLease {
 
   #onRenewal(renewal: LeaseRenewal): void {
     this.#extend(renewal)
-    this.#renewAfter(Math.max(0, renewal.sentMs + this.#options.renewIntervalMs - this.#clock.now()))
+    this.#renewAfter(Math.max(0, renewal.sentMs + this.#options.renewIntervalMs - this.#context.clock.now()))
   }
 
   #onStandbyRenewal(renewal: LeaseRenewal): void {
     if (renewal.leaseId !== this.#leaseId) return
     this.#extend(renewal)
     // Deferred: this may run inside `isHeld`, whose callers do not expect the node's state to change during the call.
-    this.#clock.defer(() => {
+    this.#context.clock.defer(() => {
       if (renewal.leaseId === this.#leaseId) this.#listener.onExtended()
     })
   }
@@ -159,25 +150,26 @@ export class NodeLease {
     if (sentMs + reliableMs < this.#deadline.atMs) return
     this.#deadline.set(sentMs, sentWallMs, reliableMs)
     // Only the event loop extends the standby thread's renewal period, so the lease still expires if the loop hangs.
-    const firstInMs = sentMs + 2 * intervalMs - this.#clock.now()
+    const firstInMs = sentMs + 2 * intervalMs - this.#context.clock.now()
     this.#standby?.cover({ leaseId, firstInMs, intervalMs, forMs: standbyMs })
   }
 
   #renewAfter(delayMs: number): void {
     this.#renewal?.cancel()
-    this.#renewal = this.#clock.schedule(delayMs, () => void this.#renew())
+    this.#renewal = this.#context.clock.schedule(delayMs, () => void this.#renew())
   }
 
   /** Sends one lease renewal and schedules the next. Never rejects. */
   async #renew(): Promise<void> {
+    const { store, clock, logger } = this.#context
     const leaseId = this.#leaseId
     if (leaseId === undefined) return
-    const sentMs = this.#clock.now()
-    const sentWallMs = this.#clock.wallNow()
-    const answer = await this.#store.keepAlive(leaseId).catch(errorMessage)
+    const sentMs = clock.now()
+    const sentWallMs = clock.wallNow()
+    const answer = await store.keepAlive(leaseId).catch(errorMessage)
     if (leaseId !== this.#leaseId) return
     if (answer === 'alive') {
-      if (this.#isFailing) this.#logger.info('lease renewal recovered', { event: 'lease.renewal-recovered' })
+      if (this.#isFailing) logger.info('lease renewal recovered', { event: 'lease.renewal-recovered' })
       this.#isFailing = false
       this.#onRenewal({ leaseId, sentMs, sentWallMs })
       this.#listener.onExtended()
@@ -186,8 +178,8 @@ export class NodeLease {
       this.#listener.onExpired()
     } else {
       if (!this.#isFailing) {
-        const leftMs = Math.max(0, Math.round(this.#deadline.atMs - this.#clock.now()))
-        this.#logger.warn(
+        const leftMs = Math.max(0, Math.round(this.#deadline.atMs - clock.now()))
+        logger.warn(
           'the lease cannot be renewed; this node keeps serving while all other members grant it peer leases, and otherwise suspends itself before the lease expires',
           {
             event: 'lease.renewal-failed',

@@ -1,9 +1,7 @@
 import { errorMessage } from '../../core/errors.ts'
 import type { BasePorts } from '../../core/ports/base-ports.ts'
-import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { Timer } from '../../core/ports/clock.ts'
 import type { CoordinationStore, CoordinationStoreStatus } from '../../core/ports/coordination-store.ts'
-import type { Logger } from '../../core/ports/logger.ts'
-import type { Random } from '../../core/ports/random.ts'
 
 const INTERVAL_MS = 30_000
 /** The store counts as full once the bytes in use reach this fraction of its quota. */
@@ -24,18 +22,14 @@ export class StoreSize {
   /** The last status received; undefined before the first response. */
   status: CoordinationStoreStatus | undefined
   readonly #store: Pick<CoordinationStore, 'status'>
-  readonly #clock: Clock
-  readonly #random: Random
-  readonly #logger: Logger
+  readonly #ports: BasePorts
   #fullness: string | undefined
   #timer: Timer | undefined
   #closed = false
 
-  constructor(store: Pick<CoordinationStore, 'status'>, { clock, random, logger }: BasePorts) {
+  constructor(store: Pick<CoordinationStore, 'status'>, ports: BasePorts) {
     this.#store = store
-    this.#clock = clock
-    this.#random = random
-    this.#logger = logger
+    this.#ports = ports
   }
 
   /** Polls immediately, then periodically until `close`. */
@@ -58,7 +52,7 @@ export class StoreSize {
     try {
       this.#learn(await this.#store.status())
     } catch (error) {
-      this.#logger.debug('could not read the size of the coordination store', {
+      this.#ports.logger.debug('could not read the size of the coordination store', {
         event: 'coordination.size-unavailable',
         reason: errorMessage(error),
       })
@@ -68,8 +62,8 @@ export class StoreSize {
   async #look(): Promise<void> {
     await this.refresh()
     if (this.#closed) return
-    const delayMs = INTERVAL_MS * (0.75 + this.#random.fraction() / 2)
-    this.#timer = this.#clock.schedule(delayMs, () => void this.#look())
+    const delayMs = INTERVAL_MS * (0.75 + this.#ports.random.fraction() / 2)
+    this.#timer = this.#ports.clock.schedule(delayMs, () => void this.#look())
   }
 
   #learn(status: CoordinationStoreStatus): void {
@@ -77,7 +71,7 @@ export class StoreSize {
     this.status = status
     this.#fullness = fullnessOf(status)
     if (before === undefined && this.#fullness !== undefined) {
-      this.#logger.warn(
+      this.#ports.logger.warn(
         'the coordination store is nearly full, new persistent sessions are refused; ' +
           'defragment it, or raise its quota (and coordination.etcd.quotaBytes), or let sessions expire sooner',
         {
@@ -89,7 +83,7 @@ export class StoreSize {
         },
       )
     } else if (before !== undefined && this.#fullness === undefined) {
-      this.#logger.info('the coordination store has free space again', {
+      this.#ports.logger.info('the coordination store has free space again', {
         event: 'coordination.space-recovered',
       })
     }

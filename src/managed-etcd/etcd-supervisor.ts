@@ -52,7 +52,7 @@ export class EtcdSupervisor {
   private constructor(context: Omit<MemberContext, 'signal'>) {
     this.#context = { ...context, signal: this.#stopping.signal }
     this.#member = new LocalMember(this.#context)
-    this.#maintenance = new Maintenance(context.admin, context.etcd.quotaBytes, context.clock, context.logger)
+    this.#maintenance = new Maintenance(this.#context)
     void this.#supervise()
   }
 

@@ -1,8 +1,7 @@
-import type { EtcdAdmin, MemberReport } from '../../coordination/etcd/etcd-admin.ts'
+import type { MemberReport } from '../../coordination/etcd/etcd-admin.ts'
 import { faultReason } from '../../coordination/etcd/etcd-faults.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
 import { managedQuotaBytes } from '../config/etcd-voters.ts'
+import type { MemberContext } from './member-context.ts'
 
 /** Smaller files are not defragmented, unless they take half of the quota. */
 const DEFRAGMENT_BYTES_MIN = 100 * 2 ** 20
@@ -17,38 +16,35 @@ const RETRY_MS = 60_000
 
 /** Keeps etcd below its quota. Only the supervisor of etcd's leader calls it, so one member is defragmented at a time. */
 export class Maintenance {
-  readonly #admin: EtcdAdmin
+  readonly #context: MemberContext
   readonly #quotaBytes: number
-  readonly #clock: Clock
-  readonly #logger: Logger
   #sample: { readonly revision: number; readonly atMs: number } | undefined
   #compactedRevision = 0
   /** By member id: the value of `#compactedRevision` when the member last had its turn. */
   readonly #defragmentedAt = new Map<string, number>()
   #nextRunMs = -Infinity
 
-  constructor(admin: EtcdAdmin, quotaBytes: number | undefined, clock: Clock, logger: Logger) {
-    this.#admin = admin
-    this.#quotaBytes = managedQuotaBytes(quotaBytes)
-    this.#clock = clock
-    this.#logger = logger
+  constructor(context: MemberContext) {
+    this.#context = context
+    this.#quotaBytes = managedQuotaBytes(context.etcd.quotaBytes)
   }
 
   /** Takes the next step, unless the previous one is still running. Never rejects. */
   async run(leader: MemberReport, healthy: readonly MemberReport[]): Promise<void> {
-    if (this.#clock.now() < this.#nextRunMs) return
+    const { admin, clock, logger } = this.#context
+    if (clock.now() < this.#nextRunMs) return
     this.#nextRunMs = Infinity
     try {
       await this.#compactEarly(leader)
       if (leader.isFull && healthy.every(({ sizeBytes }) => sizeBytes < this.#quotaBytes * DISARM_SHARE)) {
-        await this.#admin.disarmNoSpace(leader.url)
-        this.#logger.info('etcd has free space again; disarmed NOSPACE', { event: 'etcd.alarm-disarmed' })
+        await admin.disarmNoSpace(leader.url)
+        logger.info('etcd has free space again; disarmed NOSPACE', { event: 'etcd.alarm-disarmed' })
       } else if (leader.isFull || healthy.length === leader.members.length)
         await this.#defragmentOne(leader, healthy)
       this.#nextRunMs = -Infinity
     } catch (error) {
-      this.#nextRunMs = this.#clock.now() + RETRY_MS
-      this.#logger.warn('etcd maintenance failed; retrying in a minute', {
+      this.#nextRunMs = clock.now() + RETRY_MS
+      logger.warn('etcd maintenance failed; retrying in a minute', {
         event: 'etcd.maintenance-failed',
         reason: faultReason(error),
       })
@@ -56,13 +52,14 @@ export class Maintenance {
   }
 
   async #compactEarly({ url, revision, sizeBytes, isFull }: MemberReport): Promise<void> {
+    const { admin, clock } = this.#context
     const sample = this.#sample
-    if (sample !== undefined && this.#clock.now() - sample.atMs < SHORT_HISTORY_MS) return
-    this.#sample = { revision, atMs: this.#clock.now() }
+    if (sample !== undefined && clock.now() - sample.atMs < SHORT_HISTORY_MS) return
+    this.#sample = { revision, atMs: clock.now() }
     // A full etcd accepts no writes, so its history is not worth prolonging the outage.
     const target = isFull ? revision : sample?.revision
     if (target === undefined || (!isFull && sizeBytes < this.#quotaBytes * SHORT_HISTORY_SHARE)) return
-    await this.#admin.compact(url, target).catch((error: unknown) => {
+    await admin.compact(url, target).catch((error: unknown) => {
       if (!faultReason(error).includes('has been compacted')) throw error
     })
     this.#compactedRevision = target
@@ -70,6 +67,7 @@ export class Maintenance {
 
   /** Defragmentation blocks a member, so the leader hands over its leadership and leaves its own turn to its successor. */
   async #defragmentOne(leader: MemberReport, healthy: readonly MemberReport[]): Promise<void> {
+    const { admin, logger } = this.#context
     const followers = healthy.filter(member => member !== leader)
     // With fewer than three members, a blocked one stalls the cluster.
     if (followers.length < 2 && !leader.isFull) return
@@ -77,9 +75,9 @@ export class Maintenance {
     if (target === undefined) return
     this.#defragmentedAt.set(target.memberId, this.#compactedRevision)
     if (target === leader && followers[0] !== undefined)
-      return this.#admin.moveLeader(leader.url, followers[0].memberId)
-    await this.#admin.defragment(target.url)
-    this.#logger.info('defragmented an etcd member', {
+      return admin.moveLeader(leader.url, followers[0].memberId)
+    await admin.defragment(target.url)
+    logger.info('defragmented an etcd member', {
       event: 'etcd.defragmented',
       endpoint: target.url,
       formerSizeBytes: target.sizeBytes,
