@@ -3,10 +3,8 @@ import { connect } from 'node:net'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type {
-  CoordinationLease,
   CoordinationOutcome,
   CoordinationStore,
-  CoordinationStoreStatus,
   CoordinationTransaction,
   CoordinationWatch,
   CoordinationWatcher,
@@ -59,13 +57,13 @@ export class HostedCoordinationStore implements CoordinationStore {
     this.#timeoutMs = timeoutMs
   }
 
-  get(key: string): ReturnType<CoordinationStore['get']> {
-    return this.#call('get', key)
-  }
-
-  range(prefix: string): ReturnType<CoordinationStore['range']> {
-    return this.#call('range', prefix)
-  }
+  readonly get = (key: string) => this.#call('get', key)
+  readonly range = (prefix: string) => this.#call('range', prefix)
+  readonly grantLease = (ttlMs: number) => this.#call('grantLease', ttlMs)
+  readonly keepAlive = (leaseId: string) => this.#call('keepAlive', leaseId)
+  readonly revokeLease = (leaseId: string) => this.#call('revokeLease', leaseId)
+  readonly compact = (revision: number) => this.#call('compact', revision)
+  readonly status = () => this.#call('status')
 
   async transact(transaction: CoordinationTransaction): Promise<CoordinationOutcome> {
     const reason = this.#fault()
@@ -75,18 +73,6 @@ export class HostedCoordinationStore implements CoordinationStore {
     } catch (error) {
       return { outcome: 'unknown', reason: (error as Error).message }
     }
-  }
-
-  grantLease(ttlMs: number): Promise<CoordinationLease> {
-    return this.#call('grantLease', ttlMs)
-  }
-
-  keepAlive(leaseId: string): Promise<'alive' | 'expired'> {
-    return this.#call('keepAlive', leaseId)
-  }
-
-  revokeLease(leaseId: string): Promise<void> {
-    return this.#call('revokeLease', leaseId)
   }
 
   watch(prefix: string, watcher: CoordinationWatcher): CoordinationWatch {
@@ -99,14 +85,6 @@ export class HostedCoordinationStore implements CoordinationStore {
         if (this.#watchers.delete(id)) this.#channel?.send({ id, call: 'unwatch' })
       },
     }
-  }
-
-  compact(revision: number): Promise<void> {
-    return this.#call('compact', revision)
-  }
-
-  status(): Promise<CoordinationStoreStatus> {
-    return this.#call('status')
   }
 
   close(): Promise<void> {

@@ -1,3 +1,4 @@
+import type { IRangeRequest } from 'etcd3'
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
 import type { BasePorts } from '../../core/ports/base-ports.ts'
 import type {
@@ -124,15 +125,10 @@ export class EtcdCoordinationStore implements CoordinationStore {
     return { entry: response.kvs.map(toEntry)[0], revision: Number(response.header.revision) }
   }
 
-  range(
-    prefix: string,
-    pageEntries?: number,
-  ): Promise<{ entries: readonly CoordinationEntry[]; revision: number }> {
-    return readRange(
-      request => this.#repeat((client, options) => client.kv.range(request, options)),
-      prefix,
-      pageEntries,
-    )
+  range(prefix: string, pageEntries?: number): ReturnType<CoordinationStore['range']> {
+    const ask = (request: IRangeRequest) =>
+      this.#repeat((client, options) => client.kv.range(request, options))
+    return readRange(ask, prefix, pageEntries)
   }
 
   async transact(transaction: CoordinationTransaction): Promise<CoordinationOutcome> {
@@ -177,18 +173,8 @@ export class EtcdCoordinationStore implements CoordinationStore {
 
   watch(prefix: string, watcher: CoordinationWatcher): CoordinationWatch {
     if (this.#closed !== undefined) return { close: () => {} }
-    const { clock, random } = this.#options
-    const watch = new EtcdWatch(
-      {
-        endpoints: this.#endpoints,
-        clock,
-        random,
-        broken: this.#broken,
-        range: listed => this.range(listed),
-      },
-      prefix,
-      watcher,
-    )
+    const context = { ...this.#options, endpoints: this.#endpoints, broken: this.#broken }
+    const watch = new EtcdWatch({ ...context, range: listed => this.range(listed) }, prefix, watcher)
     this.#watches.add(watch)
     return {
       close: () => {

@@ -2,27 +2,7 @@ import { EtcdLeaseInvalidError } from 'etcd3'
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
 
 /** Classification of etcd and gRPC errors. `FAULTS` has the operator advice for each, except `other`. */
-export type EtcdFaultName =
-  | 'no-connection'
-  | 'late'
-  | 'name-unknown'
-  | 'not-etcd'
-  | 'not-trusted'
-  | 'wrong-host-name'
-  | 'certificate-outdated'
-  | 'client-certificate'
-  | 'no-tls'
-  | 'wrong-password'
-  | 'auth-disabled'
-  | 'forbidden'
-  | 'token-unknown'
-  | 'no-space'
-  | 'corrupt'
-  | 'no-leader'
-  | 'learner'
-  | 'other-cluster'
-  | 'overloaded'
-  | 'other'
+export type EtcdFaultName = (typeof FAULTS)[number][0] | 'other'
 
 /**
  * A classified call failure. `refused`: etcd rejected the call; it was not applied, except that a `no-space` call may have
@@ -55,7 +35,7 @@ const NOT_SENT = [
 ]
 
 /** Pattern and operator advice for each fault. The first match wins. */
-const FAULTS: readonly (readonly [EtcdFaultName, RegExp, advice: string])[] = [
+const FAULTS = [
   [
     'wrong-host-name',
     /ERR_TLS_CERT_ALTNAME_INVALID|does not match certificate/,
@@ -148,7 +128,7 @@ const FAULTS: readonly (readonly [EtcdFaultName, RegExp, advice: string])[] = [
     'start etcd, or correct the endpoint',
   ],
   ['late', /Deadline exceeded|DEADLINE_EXCEEDED/, 'the etcd request timed out'],
-]
+] as const satisfies readonly (readonly [name: string, pattern: RegExp, advice: string])[]
 
 /** Faults that an operator must fix before a node can start, as opposed to etcd being unreachable. */
 export const NEEDS_OPERATOR: ReadonlySet<EtcdFaultName> = new Set<EtcdFaultName>([

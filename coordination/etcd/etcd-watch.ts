@@ -1,13 +1,12 @@
 import { EventEmitter } from 'node:events'
 import type { IDuplexStream, IWatchRequest, IWatchResponse } from 'etcd3'
-import type { Clock } from '../../core/ports/clock.ts'
+import type { BasePorts } from '../../core/ports/base-ports.ts'
 import type {
-  CoordinationEntry,
   CoordinationEvent,
+  CoordinationStore,
   CoordinationWatch,
   CoordinationWatcher,
 } from '../../core/ports/coordination-store.ts'
-import type { Random } from '../../core/ports/random.ts'
 import { Backoff } from '../../core/backoff.ts'
 import type { BrokenWatches } from './broken-watches.ts'
 import { faultReason } from './etcd-faults.ts'
@@ -16,13 +15,10 @@ import { prefixRange, toEntry } from './etcd-messages.ts'
 
 type Stream = IDuplexStream<IWatchRequest, IWatchResponse>
 
-interface EtcdWatchContext {
+interface EtcdWatchContext extends Pick<BasePorts, 'clock' | 'random'>, Pick<CoordinationStore, 'range'> {
   readonly endpoints: EtcdEndpoints
-  readonly clock: Clock
-  readonly random: Random
   /** Shared by all watches of the store. */
   readonly broken: BrokenWatches
-  range(prefix: string): Promise<{ entries: readonly CoordinationEntry[]; revision: number }>
 }
 
 /**

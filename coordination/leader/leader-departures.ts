@@ -13,7 +13,11 @@ import type {
   CoordinationOperation,
 } from '../../core/ports/coordination-store.ts'
 import { archiveWrites } from '../members/former-members.ts'
-import { decodeIncarnation, encodeIncarnation } from '../records/incarnation-record.ts'
+import {
+  decodeIncarnation,
+  encodeIncarnation,
+  type StoredIncarnation,
+} from '../records/incarnation-record.ts'
 import { decodeReplicaRecord, type ReplicaRecord } from '../records/replica-record.ts'
 import { isAbsent, isAtRevision, newNonce } from '../store/store-calls.ts'
 import type { DutyContext } from './leader-deaths.ts'
@@ -21,7 +25,7 @@ import type { Census } from './leader-sweep.ts'
 import type { LeaderTerm } from './leader-term.ts'
 
 /** A node's incarnation key. */
-export interface KnownNode extends NonNullable<ReturnType<typeof decodeIncarnation>> {
+export interface KnownNode extends StoredIncarnation {
   readonly nodeId: NodeId
   readonly entry: CoordinationEntry
 }

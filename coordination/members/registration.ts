@@ -21,6 +21,7 @@ import {
   encodeIncarnation,
   incarnationAt,
   type IncarnationRecord,
+  type StoredIncarnation,
 } from '../records/incarnation-record.ts'
 import type { StartWrites, DiskAuthority } from '../replication/disk-authority.ts'
 import type { IncarnationRef } from '../records/keys.ts'
@@ -278,7 +279,7 @@ export class Registration {
    * Decides whether a node that holds no data starts as a pending member. It does not if it has been a member on this data directory and
    * is expected back, because it may have a replica and wills; nor if there is no member to reach.
    */
-  async #decidePending(previous: ReturnType<typeof decodeIncarnation>, isSameDir: boolean): Promise<void> {
+  async #decidePending(previous: StoredIncarnation | undefined, isSameDir: boolean): Promise<void> {
     const { store, keys, nodeId } = this.#context
     if (this.#description?.isPending !== true) return
     const { isRetired = false, isForgotten = false, isPending = false, isNew = true } = previous ?? {}

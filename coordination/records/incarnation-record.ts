@@ -49,30 +49,11 @@ export function encodeIncarnation(record: IncarnationRecord): Uint8Array {
   return encodeRecord({ ...record, mindsCopies: true })
 }
 
+/** An `IncarnationRecord` as read from the store, with its defaults applied. */
+export type StoredIncarnation = NonNullable<ReturnType<typeof decodeIncarnation>>
+
 /** Returns undefined if the value is malformed. `epoch` is the default for a record that names no store epoch. */
-export function decodeIncarnation(
-  { value, modRevision }: CoordinationEntry,
-  epoch: number,
-):
-  | {
-      nonce: string
-      incarnation: Incarnation
-      dataDirId: string | undefined
-      lockId: string | undefined
-      addresses: readonly string[]
-      sameDirSince: Incarnation
-      overUpTo: Incarnation
-      isRetired: boolean
-      isForgotten: boolean
-      hasMoved: boolean
-      isPending: boolean
-      isNew: boolean
-      endedAtMs: number | undefined
-      protocolLevel: number
-      /** False if written by a release without replication: any replicas still listed for the node are then stale. */
-      mindsCopies: boolean
-    }
-  | undefined {
+export function decodeIncarnation({ value, modRevision }: CoordinationEntry, epoch: number) {
   const fields = parseRecord(value)
   if (fields === undefined || typeof fields['nonce'] !== 'string') return undefined
   const { nonce, dataDirId, lockId, addresses, endedAtMs, protocolLevel } = fields
@@ -96,6 +77,7 @@ export function decodeIncarnation(
     isNew: fields['isNew'] === true,
     endedAtMs: typeof endedAtMs === 'number' ? endedAtMs : undefined,
     protocolLevel: typeof protocolLevel === 'number' ? protocolLevel : 0,
+    /** False if written by a release without replication: any replicas still listed for the node are then stale. */
     mindsCopies: fields['mindsCopies'] === true,
   }
 }

@@ -15,7 +15,7 @@ import {
   predatesDiskMark,
   withDisk,
 } from '../records/replica-record.ts'
-import { decodeIncarnation } from '../records/incarnation-record.ts'
+import { decodeIncarnation, type StoredIncarnation } from '../records/incarnation-record.ts'
 import { restoreFormerMember } from '../members/former-members.ts'
 import { isAtRevision, newNonce } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
@@ -118,7 +118,7 @@ export class DiskAuthority {
     return copies.length > 0 && (await this.#lastIncarnation())?.mindsCopies === false
   }
 
-  async #lastIncarnation(): Promise<ReturnType<typeof decodeIncarnation>> {
+  async #lastIncarnation(): Promise<StoredIncarnation | undefined> {
     const { store, keys, nodeId } = this.#context
     const { entry } = await store.get(keys.incarnation(nodeId))
     return entry && decodeIncarnation(entry, 1)

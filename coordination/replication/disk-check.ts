@@ -8,7 +8,7 @@ import type { NamedReplica } from '../../core/ports/replication/in-sync-record.t
 import { type DiskPosition, isAhead } from '../../core/store-position.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 import { type EarlierProcessContext, waitForEarlierProcess } from '../members/earlier-process.ts'
-import { decodeIncarnation } from '../records/incarnation-record.ts'
+import { decodeIncarnation, type StoredIncarnation } from '../records/incarnation-record.ts'
 import { decodeReplicaRecord } from '../records/replica-record.ts'
 import { decodeEpoch } from '../store/cluster-epoch.ts'
 import { withRetries } from '../store/store-calls.ts'
@@ -36,7 +36,7 @@ type Outcome = 'settled' | 'unconfirmed'
 type Finding = Outcome | 'crashed' | 'replica-ahead' | 'host-awaited'
 
 interface NodeRecords {
-  readonly last: ReturnType<typeof decodeIncarnation>
+  readonly last: StoredIncarnation | undefined
   /** The replicas that can be promoted in place of this disk. */
   readonly replicas: readonly NamedReplica[]
   /** True if a past or pending failover takes the place of this disk. */

@@ -14,7 +14,11 @@ import type { HostedReplica, PromotedReplicas } from '../../core/ports/replicati
 import { isAhead, isStorePosition } from '../../core/store-position.ts'
 import { parseRecord } from '../records/json-record.ts'
 import { type ReplicaRecord, decodeReplicaRecord, encodeReplicaRecord } from '../records/replica-record.ts'
-import { decodeIncarnation, encodeIncarnation } from '../records/incarnation-record.ts'
+import {
+  decodeIncarnation,
+  encodeIncarnation,
+  type StoredIncarnation,
+} from '../records/incarnation-record.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'
 import { isAbsent, isAtRevision, newNonce } from '../store/store-calls.ts'
 import { postponesFailover } from './restart-notice.ts'
@@ -210,10 +214,7 @@ export class Failover {
   async #write(
     { nodeId, name, disk }: HostedReplica,
     { entry, record }: { readonly entry: CoordinationEntry; readonly record: ReplicaRecord },
-    last: {
-      readonly entry: CoordinationEntry
-      readonly latest: Readonly<Record<'incarnation' | 'sameDirSince' | 'overUpTo' | 'protocolLevel', number>>
-    },
+    last: { readonly entry: CoordinationEntry; readonly latest: StoredIncarnation },
     noticeRevision: number,
   ): Promise<boolean> {
     const { store, random, keys, epoch, logger, nodeId: host } = this.#context

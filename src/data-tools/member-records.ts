@@ -3,6 +3,7 @@ import {
   decodeIncarnation,
   encodeIncarnation,
   incarnationAt,
+  type StoredIncarnation,
 } from '../../coordination/records/incarnation-record.ts'
 import {
   decodeReplicaRecord,
@@ -23,7 +24,7 @@ export interface MemberState {
   /** True if a process or a promoted replica is registered under the id. */
   readonly isRunning: boolean
   /** The member's last incarnation record; undefined if the store has no valid one. */
-  readonly last: ReturnType<typeof decodeIncarnation>
+  readonly last: StoredIncarnation | undefined
   readonly replicas: ReplicaRecord | undefined
   /** The host of the member's promoted replica, or else of its first listed replica; undefined if none, or if the member is retired. */
   readonly replicaHost: NodeId | undefined

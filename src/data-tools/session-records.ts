@@ -4,7 +4,14 @@ import {
   putOwnership,
   type StoredOwnership,
 } from '../../coordination/records/session-record.ts'
-import { isAtRevision, newNonce, resultOf, withRetries } from '../../coordination/store/store-calls.ts'
+import {
+  isAtRevision,
+  newNonce,
+  resultOf,
+  withRetries,
+  entryOf,
+  readOnly,
+} from '../../coordination/store/store-calls.ts'
 import type { CoordinationContext } from '../../coordination/coordination-context.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import { compareTokens, type Incarnation, type NodeId } from '../../core/ids.ts'
@@ -37,13 +44,10 @@ export async function observe(
   rows: readonly SessionRow[],
 ): Promise<ObservedSession[]> {
   const { store, keys } = context
-  const success = rows.map(({ clientId }) => ({ type: 'get' as const, key: keys.session(clientId) }))
-  const { results } = await withRetries(context, RETRY_MS, async () =>
-    resultOf(await store.transact({ compare: [], success, failure: [] })),
-  )
+  const read = readOnly(rows.map(({ clientId }) => keys.session(clientId)))
+  const { results } = await withRetries(context, RETRY_MS, async () => resultOf(await store.transact(read)))
   return rows.map((row, index) => {
-    const result = results[index]
-    const entry = result?.type === 'get' ? result.entry : undefined
+    const entry = entryOf(results[index])
     return { row, record: entry && decodeOwnership(entry), modRevision: entry?.modRevision ?? 0 }
   })
 }
