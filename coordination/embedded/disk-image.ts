@@ -1,15 +1,18 @@
+import { ByteReader, malformed } from '../../core/byte-reader.ts'
+import { ByteWriter } from '../../core/byte-writer.ts'
+import { GrapevineError } from '../../core/errors.ts'
 import type { CoordinationEntry, CoordinationOperation } from '../../core/ports/coordination-store.ts'
 import type { Store, StoreOperation } from '../../core/ports/storage/store.ts'
 import { rowsUnder } from '../../core/key-ranges.ts'
 import { keyOf } from '../store/store-calls.ts'
 import type { RevisionEvents } from './event-history.ts'
-import { corrupt, decodeEntry, decodeRevision, encodeEntry, encodeRevision } from './persisted-entry.ts'
 
 /** Key of the persisted upper bound on all revisions ever assigned. */
 const REVISION_KEY = 'coordination/revision'
 const ENTRY_PREFIX = 'coordination/key/'
 /** Revisions reserved in advance, so that writes that are not persisted need not update the bound. */
 const REVISIONS_AHEAD = 100_000
+const REVISION_BYTES = 8
 
 /**
  * The state a restart would find: the keys on disk, and an upper bound on all assigned revisions.
@@ -28,10 +31,11 @@ export class DiskImage {
     const stored = await store.get(REVISION_KEY)
     const entries: CoordinationEntry[] = []
     for await (const [storeKey, value] of rowsUnder(store, ENTRY_PREFIX)) {
-      entries.push(decodeEntry(storeKey, storeKey.slice(ENTRY_PREFIX.length), value))
+      entries.push(decodeEntry(storeKey, value))
     }
     if (stored === undefined && entries.length > 0) throw corrupt(REVISION_KEY)
-    const revision = stored === undefined ? 0 : decodeRevision(REVISION_KEY, stored)
+    const revision = stored === undefined ? 0 : new ByteReader(stored).readAll(readRevision)
+    if (revision === undefined) throw corrupt(REVISION_KEY)
     for (const entry of entries) if (entry.modRevision > revision) throw corrupt(ENTRY_PREFIX + entry.key)
     return new DiskImage(entries, revision)
   }
@@ -76,8 +80,37 @@ export class DiskImage {
     }
     if (revision > this.#revisionsUpTo) {
       this.#revisionsUpTo = revision + REVISIONS_AHEAD
-      operations.push({ type: 'put', key: REVISION_KEY, value: encodeRevision(this.#revisionsUpTo) })
+      const bound = new ByteWriter(REVISION_BYTES).uint64(this.#revisionsUpTo).bytes()
+      operations.push({ type: 'put', key: REVISION_KEY, value: bound })
     }
     return operations
   }
+}
+
+/** Encodes create revision, mod revision and value. The key and lease are not included. */
+function encodeEntry({ createRevision, modRevision, value }: CoordinationEntry): Uint8Array {
+  const writer = new ByteWriter(2 * REVISION_BYTES + value.length)
+  return writer.uint64(createRevision).uint64(modRevision).raw(value).bytes()
+}
+
+function decodeEntry(storeKey: string, bytes: Uint8Array): CoordinationEntry {
+  const stored = new ByteReader(bytes).readAll(reader => ({
+    createRevision: readRevision(reader),
+    modRevision: readRevision(reader),
+    value: reader.rest(),
+  }))
+  if (stored === undefined || stored.createRevision > stored.modRevision) throw corrupt(storeKey)
+  return { ...stored, key: storeKey.slice(ENTRY_PREFIX.length), leaseId: '0' }
+}
+
+function readRevision(reader: ByteReader): number {
+  const revision = reader.uint64()
+  return revision >= 1 ? revision : malformed()
+}
+
+function corrupt(storeKey: string): GrapevineError {
+  return new GrapevineError(
+    'STORE_CORRUPT',
+    `the local store's entry ${JSON.stringify(storeKey)} is not a coordination record; restore the data directory from a backup, or remove it to start empty`,
+  )
 }
