@@ -34,15 +34,15 @@ export async function startPrivateEtcd(root: string, clock: Clock, logger: Logge
   const url = `http://127.0.0.1:${await reservePort('127.0.0.1', 0)}`
   const args = etcdArguments(join(root, 'etcd'), url)
   const logFile = join(root, 'etcd.log')
-  const supervisor = new SupervisedProcess(clock, () => spawnEtcd(args, logFile), {
-    onDied: (how, _pid, restartInMs) =>
-      logger.warn('the private etcd exited; restarting it', {
-        event: 'dev.etcd-exited',
-        how,
-        restartInMs,
-        log: logFile,
-      }),
-  })
+  const start = (): ProcessHandle => spawnEtcd(args, logFile)
+  const supervisor = new SupervisedProcess(clock, start, (how, _pid, restartInMs) =>
+    logger.warn('the private etcd exited; restarting it', {
+      event: 'dev.etcd-exited',
+      how,
+      restartInMs,
+      log: logFile,
+    }),
+  )
   supervisor.run()
   let isStopping = false
   return {

@@ -80,17 +80,15 @@ export function startNodeProcesses(options: NodeProcessesOptions): RunningNodes 
       const configOrigin = order.configOrigin && { ...order.configOrigin, reloaded }
       return spawnNode({ ...current, configOrigin }, onMessage, barrier, options.orders.length)
     }
-    const supervisor = new SupervisedProcess(options.clock, start, {
-      onDied: (how, pid, restartInMs) => {
-        nodes.delete(nodeId)
-        logger.warn(`the node’s process ${how}; restarting it`, {
-          event: 'process.restarting',
-          pid,
-          restartInMs,
-        })
-        void writeEarlyRestartNotice(order.config)
-        options.onDied?.(nodeId)
-      },
+    const supervisor = new SupervisedProcess(options.clock, start, (how, pid, restartInMs) => {
+      nodes.delete(nodeId)
+      logger.warn(`the node’s process ${how}; restarting it`, {
+        event: 'process.restarting',
+        pid,
+        restartInMs,
+      })
+      void writeEarlyRestartNotice(order.config)
+      options.onDied?.(nodeId)
     })
     void writeEarlyRestartNotice(order.config)
     supervisor.run()

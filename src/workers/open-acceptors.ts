@@ -1,8 +1,9 @@
+import type { AddressInfo } from 'node:net'
 import type { NodeConfig } from '../config/schema.ts'
 import { listenError } from '../listeners/listen.ts'
 import { isHandedOver, listenerKey } from '../listeners/listener.ts'
 import { listenerOptions } from '../node/wiring/listener-options.ts'
-import { Acceptor, type AcceptedConnection, type AcceptorPorts } from './acceptor.ts'
+import { openAcceptor, type AcceptedConnection, type AcceptorPorts } from './acceptor.ts'
 import { affinityReader } from './affinity.ts'
 import { canSharePorts, holdFreePort, reservePort } from './reserve-port.ts'
 
@@ -33,13 +34,13 @@ export async function openAcceptors(
     const key = listenerKey(options)
     try {
       if (isHandedOver(options) || !(await canSharePorts(host))) {
-        const acceptor = await Acceptor.open(
-          { host, port, listener: key, readAffinity: affinityReader(options) },
+        const readAffinity = affinityReader(options)
+        const acceptor = await openAcceptor(
+          { host, port, listener: key, readAffinity, onArrival },
           components,
-          onArrival,
         )
         opened.push(acceptor)
-        ports.set(key, acceptor.address.port)
+        ports.set(key, (acceptor.address() as AddressInfo).port)
       } else if (port === 0) {
         const held = await holdFreePort(host)
         opened.push(held)

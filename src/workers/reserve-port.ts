@@ -3,15 +3,12 @@ import { connect, createServer, type AddressInfo } from 'node:net'
 import { systemErrorCode } from '../../core/errors.ts'
 
 /** Briefly binds `port`, or a free port for 0, and returns its number. Rejects with the system error. */
-export function reservePort(host: string, port: number, reusePort = false): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const server = createServer()
-    server.once('error', reject)
-    server.listen({ host, port, reusePort }, () => {
-      const { port: found } = server.address() as AddressInfo
-      server.close(() => resolve(found))
-    })
-  })
+export async function reservePort(host: string, port: number, reusePort = false): Promise<number> {
+  const server = createServer()
+  await once(server.listen({ host, port, reusePort }), 'listening')
+  const { port: found } = server.address() as AddressInfo
+  await once(server.close(), 'close')
+  return found
 }
 
 /**

@@ -14,10 +14,8 @@ export interface ProcessHandle {
   onExit(listener: (how: string) => void): void
 }
 
-export interface SupervisorEvents {
-  /** Called after an unexpected exit. The process is restarted after `restartInMs`. */
-  onDied(how: string, pid: number | undefined, restartInMs: number): void
-}
+/** Called after an unexpected exit. The process is restarted after `restartInMs`. */
+type DeathListener = (how: string, pid: number | undefined, restartInMs: number) => void
 
 /**
  * Keeps one process running until stopped, restarting it with backoff after each exit. At most one instance runs at a
@@ -26,17 +24,17 @@ export interface SupervisorEvents {
 export class SupervisedProcess {
   readonly #clock: Clock
   readonly #start: () => ProcessHandle
-  readonly #events: SupervisorEvents
+  readonly #onDied: DeathListener
   #nextDelayMs = DELAY_MS_MIN
   #current: ProcessHandle | undefined
   #restart: Timer | undefined
   #isStopping = false
   #onExited: () => void = () => {}
 
-  constructor(clock: Clock, start: () => ProcessHandle, events: SupervisorEvents) {
+  constructor(clock: Clock, start: () => ProcessHandle, onDied: DeathListener) {
     this.#clock = clock
     this.#start = start
-    this.#events = events
+    this.#onDied = onDied
   }
 
   run(): void {
@@ -52,7 +50,7 @@ export class SupervisedProcess {
       const delayMs = this.#clock.now() - startedAt >= HEALTHY_MS ? DELAY_MS_MIN : this.#nextDelayMs
       this.#nextDelayMs = Math.min(DELAY_MS_MAX, delayMs * 2)
       this.#restart = this.#clock.schedule(delayMs, () => this.run())
-      this.#events.onDied(how, handle.pid, delayMs)
+      this.#onDied(how, handle.pid, delayMs)
     })
   }
 

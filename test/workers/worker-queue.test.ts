@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
-import { connect as connectTcp, Socket } from 'node:net'
+import { connect as connectTcp, Socket, type AddressInfo, type Server } from 'node:net'
 import { generate } from 'mqtt-packet'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import { Acceptor, type AcceptedConnection } from '../../src/workers/acceptor.ts'
+import { openAcceptor, type AcceptedConnection } from '../../src/workers/acceptor.ts'
 import { affinityReader } from '../../src/workers/affinity.ts'
 import type { HandedClient } from '../../src/workers/node-protocol.ts'
 import { WorkerQueue } from '../../src/workers/worker-queue.ts'
@@ -35,7 +35,7 @@ describe('The queue of a slow worker', () => {
 
 describe('Connections that wait for a blocked worker', () => {
   let clock: VirtualClock
-  let acceptor: Acceptor
+  let acceptor: Server
   let arrivals: AcceptedConnection[]
   let sent: Socket[]
   let onReceived: (() => void)[]
@@ -55,10 +55,11 @@ describe('Connections that wait for a blocked worker', () => {
       listener: '',
       readAffinity: affinityReader({ protocol: 'mqtt', ...address }),
     }
-    acceptor = await Acceptor.open(options, { ...testComponents(), clock }, arrival => {
+    const onArrival = (arrival: AcceptedConnection): void => {
       arrivals.push(arrival)
       queue.push(arrival)
-    })
+    }
+    acceptor = await openAcceptor({ ...options, onArrival }, { ...testComponents(), clock })
     await connect('in-transit')
   })
 
@@ -69,7 +70,10 @@ describe('Connections that wait for a blocked worker', () => {
 
   async function connect(clientId: string): Promise<Socket> {
     const count = arrivals.length
-    const client = connectTcp(acceptor.address.port, '127.0.0.1').on('error', () => undefined)
+    const client = connectTcp((acceptor.address() as AddressInfo).port, '127.0.0.1').on(
+      'error',
+      () => undefined,
+    )
     client.write(generate({ cmd: 'connect', clientId }))
     await until(() => arrivals.length > count)
     return client
