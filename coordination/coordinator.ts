@@ -38,7 +38,7 @@ import { ModeDriver } from './mode/mode-driver.ts'
 import { ModeFollower } from './mode/mode-follower.ts'
 import { PeerLeases } from './peer-leases/peer-leases.ts'
 import { StoreIsolation } from './peer-leases/store-isolation.ts'
-import { CoordinationKeys } from './records/keys.ts'
+import { coordinationKeys } from './records/keys.ts'
 import { ClusterEpoch } from './store/cluster-epoch.ts'
 import { observeRevisions } from './store/observed-store.ts'
 import { withRetries } from './store/store-calls.ts'
@@ -104,7 +104,7 @@ export class Coordinator {
     this.renewIntervalMs = lease.renewIntervalMs
     this.#ports = ports
     this.#options = options
-    const keys = new CoordinationKeys(cluster)
+    const keys = coordinationKeys(cluster)
     const store = observeRevisions(ports.store, () => this.epoch.onRegressed())
     const channel = (this.channel = new SessionChannel(transport, clock))
     const context = { ...ports, store, keys, nodeId, channel }

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { EtcdCoordinationStore } from '../../coordination/etcd/etcd-coordination-store.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { encodeOwnership } from '../../coordination/records/session-record.ts'
 import { isAtRevision, isPresent, newNonce } from '../../coordination/store/store-calls.ts'
 import type { ClaimAnswer } from '../../core/ports/session-ownership.ts'
@@ -18,7 +18,7 @@ const [url = '', nodeId = '', incarnationText = ''] = process.argv.slice(2)
 const incarnation = Number(incarnationText)
 const clock = new SystemClock()
 const random = new SystemRandom()
-const keys = new CoordinationKeys('bench')
+const keys = coordinationKeys('bench')
 
 const store = await EtcdCoordinationStore.connect({ endpoints: [url], clock, random, logger: silent })
 const memberKey = keys.member(nodeId, incarnation)

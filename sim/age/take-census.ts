@@ -1,4 +1,4 @@
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import type { World } from '../world/world.ts'
 import { addTo, type Census, type Classes, type Size } from './census.ts'
 import { heapClasses } from './heap-census.ts'
@@ -7,7 +7,7 @@ import { heapClasses } from './heap-census.ts'
 export async function measureState(
   world: World,
 ): Promise<Omit<Census, 'week' | 'migration' | 'migrationMs'>> {
-  const { root } = new CoordinationKeys(world.cluster)
+  const { root } = coordinationKeys(world.cluster)
   const disks = world.nodes.flatMap(({ disk, replicaDisks }) => [
     ...[disk, ...replicaDisks.all].map(({ entries }) => entries),
     ...replicaDisks.setAside.values(),

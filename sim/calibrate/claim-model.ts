@@ -1,4 +1,4 @@
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys, type CoordinationKeys } from '../../coordination/records/keys.ts'
 import type { SessionClaims } from '../../coordination/claims/session-claims.ts'
 import { isAtRevision, isPresent } from '../../coordination/store/store-calls.ts'
 import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
@@ -31,7 +31,7 @@ export async function modelClaims({ how, load }: ClaimLoad, costs: StoreCosts): 
   const clock = new VirtualClock()
   const random = new SeededRandom(1)
   const store = queuedStore(new SimCoordinationService(clock), clock, random, costs)
-  const keys = new CoordinationKeys('calibrate')
+  const keys = coordinationKeys('calibrate')
   const starting = standaloneClaims({ store, clock, random, keys, nodeId: NODE, incarnation: 1 })
   await clock.advance(1000)
   const claims = await starting

@@ -3,7 +3,7 @@
  * claims and releases and the compaction schedule. Database and memory sizes come from the calibrated costs per record.
  */
 import { OPERATIONS_MAX } from '../../coordination/claims/claim-batcher.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { COMPACTION_INTERVAL_MS, KEPT_HISTORY_MS } from '../../coordination/leader/leader-compaction.ts'
 import { LOAD_REPORT_INTERVAL_MS } from '../../coordination/members/load-report.ts'
 import { encodeOwnership } from '../../coordination/records/session-record.ts'
@@ -139,5 +139,5 @@ function recordBytes(): number {
     from: 'node-7',
     sinceMs: 1_800_000_000_000,
   })
-  return new CoordinationKeys('mesh').session(clientName(0)).length + value.length
+  return coordinationKeys('mesh').session(clientName(0)).length + value.length
 }

@@ -1,5 +1,5 @@
 import { decodeIncarnation } from '../../coordination/records/incarnation-record.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { type ReplicaRecord, decodeReplicaRecord } from '../../coordination/records/replica-record.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { GossipFaultRates } from '../world/gossip-network.ts'
@@ -23,7 +23,7 @@ const STORM: GossipFaultRates = { lost: 0.7, doubled: 0.5, delayMs: 700 }
 
 type Direction = readonly [from: Site, to: Site]
 
-const keys = new CoordinationKeys('sim')
+const keys = coordinationKeys('sim')
 
 /** Injects planned faults into a world, and ends each at its scheduled time or at `heal`. */
 export class FaultInjector {

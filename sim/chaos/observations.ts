@@ -1,6 +1,6 @@
 /** Reads the state of a simulated cluster for the checkers. */
 import { decodeOwnership } from '../../coordination/records/session-record.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { sessionKeyOf } from '../../src/storage/integrity/damage-log.ts'
 import { payloadKey, PAYLOADS_PREFIX } from '../../src/storage/payloads/payload-rows.ts'
 import { SESSIONS_PREFIX } from '../../src/storage/session-keys.ts'
@@ -14,7 +14,7 @@ import type { World } from '../world/world.ts'
 import { SETTLE_STEP_MS } from './quiescence.ts'
 
 export function finalStateOf({ service }: World, { name: nodeId, broker, disk }: SimNode): FinalNodeState {
-  const memberKeys = service.state.range(new CoordinationKeys('sim').membersOf(nodeId)).length
+  const memberKeys = service.state.range(coordinationKeys('sim').membersOf(nodeId)).length
   const queues = broker?.forwarder.peers.queues() ?? []
   return {
     nodeId,
@@ -91,7 +91,7 @@ export function droppedOf(world: World): Record<string, number> {
 /** Records every session ownership written to the coordination store. */
 export function watchOwnerships(world: World): OwnershipChange[] {
   const changes: OwnershipChange[] = []
-  const prefix = new CoordinationKeys('sim').sessions
+  const prefix = coordinationKeys('sim').sessions
   const watch = (): void => {
     const added = world.service.watches.add(prefix, {
       onReset: () => undefined,

@@ -5,7 +5,7 @@
 import { KeyValueState } from '../../coordination/embedded/key-value-state.ts'
 import { WatchHub } from '../../coordination/embedded/watch-hub.ts'
 import { RouteRecords } from '../../coordination/members/route-records.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import type {
   CoordinationEvent,
   CoordinationOutcome,
@@ -28,7 +28,7 @@ import { waitingTime } from './waiting-time.ts'
 /** Approximate size of a gRPC message without its keys and values. */
 const HEADER_BYTES = 100
 
-const keys = new CoordinationKeys(CLUSTER)
+const keys = coordinationKeys(CLUSTER)
 
 /** Each method sends `bytes` of keys and values, and then runs the task at the other end. */
 interface Connection {

@@ -1,6 +1,6 @@
 /** Runs a production `BrokerNode` on simulated ports inside a simulated process. */
 import { RestartNotice } from '../../coordination/replication/restart-notice.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { StoreGuard } from '../../coordination/store/store-guard.ts'
 import { StoreSize } from '../../coordination/store/store-size.ts'
 import type { NodeId } from '../../core/ids.ts'
@@ -96,7 +96,7 @@ export class SimBroker {
     }
     const journals = storeJournals(store, logger, { integrity, ...checkpoint })
     const random = world.processRandom()
-    const keys = new CoordinationKeys(world.cluster)
+    const keys = coordinationKeys(world.cluster)
     const leaseLog = new LeaseLog(world.clock, keys, transport.nodeId, standIn !== undefined)
     world.incarnations.push(leaseLog.record)
     transport.onSessionFrameSent = (to, frame) => leaseLog.sent(to, frame)

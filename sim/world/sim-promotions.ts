@@ -1,5 +1,5 @@
 /** Runs the promoted replicas of one simulated process, and preloads them as `servePromotion` does. */
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { postponesFailover } from '../../coordination/replication/restart-notice.ts'
 import { errorMessage } from '../../core/errors.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
@@ -97,7 +97,7 @@ export class SimPromotions {
     const world = this.#world
     if (line === undefined || world.copies > 2 || world.acceptsConnections(this.#host.nodeId, nodeId))
       return false
-    return !postponesFailover(world.service.state.get(new CoordinationKeys(world.cluster).restarting(nodeId)))
+    return !postponesFailover(world.service.state.get(coordinationKeys(world.cluster).restarting(nodeId)))
   }
 
   /** Resolves with undefined if the replica must be loaded again, because a preload was not used or damage was found. */

@@ -1,4 +1,4 @@
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { checkDisk, type StartingDisk } from '../../coordination/replication/disk-check.ts'
 import { resolveNodeId } from '../../coordination/replication/node-name.ts'
 import type { NodeId } from '../../core/ids.ts'
@@ -55,7 +55,7 @@ export class SimStartup {
       store: this.store,
       clock,
       random: world.processRandom(),
-      keys: new CoordinationKeys(world.cluster),
+      keys: coordinationKeys(world.cluster),
       logger: new TraceLogger(world, site, {}),
       isMeshAnswering: () => Promise.resolve(world.acceptsConnections(site, nodeId)),
     }

@@ -1,5 +1,5 @@
 import { KeyValueState } from '../../coordination/embedded/key-value-state.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { decodeWill } from '../../coordination/records/will-record.ts'
 import { workerId, type NodeId } from '../../core/ids.ts'
 import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
@@ -93,7 +93,7 @@ export class World extends Environment {
   }
 
   #noteErasedWills(restored: readonly CoordinationEntry[]): void {
-    const { wills } = new CoordinationKeys(this.cluster)
+    const { wills } = coordinationKeys(this.cluster)
     const running = this.nodes.map(({ broker }) => broker?.coordinator.incarnation)
     for (const { key, value } of this.service.state.range(wills)) {
       const stored = decodeWill(value)

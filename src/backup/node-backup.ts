@@ -6,7 +6,7 @@
  */
 import { pipeline, Readable } from 'node:stream'
 import { createGzip } from 'node:zlib'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { packageVersion } from '../config/package-version.ts'
 import type { NodeConfig } from '../config/schema.ts'
 import { pause } from '../../core/backoff.ts'
@@ -84,7 +84,7 @@ export class NodeBackup {
       const takenMs = clock.now()
       if (pauseMs > 0) await pause(clock, pauseMs)
       for (const snapshot of snapshots) snapshot.resumeWrites()
-      const settings = await readSettings(coordinationStore, new CoordinationKeys(config.node.cluster))
+      const settings = await readSettings(coordinationStore, coordinationKeys(config.node.cluster))
       const startedMs = clock.now()
       const plain = Readable.from(this.#encode(settings, snapshots), { objectMode: false })
       // The fastest level, because compression competes with the clients for CPU.

@@ -1,6 +1,6 @@
 /** Restores one node from the directory of a cluster backup, or leaves one out. */
 import { readPendingRestores, removePendingRestore } from '../../coordination/members/pending-restores.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { openBackup } from '../backup/backup-file.ts'
@@ -44,7 +44,7 @@ export async function skipRestore(nodeId: string, config: NodeConfig, logger: Lo
     )
   const etcd = await connectEtcd(config, { clock: new SystemClock(), random: new SystemRandom(), logger })
   try {
-    const cluster = { store: etcd.coordinationStore, keys: new CoordinationKeys(config.node.cluster) }
+    const cluster = { store: etcd.coordinationStore, keys: coordinationKeys(config.node.cluster) }
     const pending = (await readPendingRestores(cluster)).map(node => node.nodeId)
     if (pending.includes(nodeId)) return await removePendingRestore(cluster, nodeId)
     throw new GrapevineError(

@@ -1,4 +1,4 @@
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { importSettings, planSettings, readSettings, type SettingsPlan } from '../backup/cluster-settings.ts'
@@ -26,7 +26,7 @@ export async function copySettings(from: NodeConfig, to: NodeConfig, logger: Log
     return etcd.coordinationStore
   }
   try {
-    const keys = new CoordinationKeys(cluster)
+    const keys = coordinationKeys(cluster)
     const source = await connect(from)
     const target = await connect(to)
     if ((await source.range(keys.incarnations)).entries.length === 0)

@@ -6,7 +6,7 @@
  */
 import { rm } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys, type CoordinationKeys } from '../../coordination/records/keys.ts'
 import { decodeMode } from '../../coordination/records/mode-record.ts'
 import type { NodeConfig } from '../config/schema.ts'
 import { GrapevineError, systemErrorCode } from '../../core/errors.ts'
@@ -87,7 +87,7 @@ async function convert(
   options: MigrateOptions & { readonly clock: SystemClock; readonly random: SystemRandom },
 ): Promise<ImportReport> {
   const { cluster, dataDir } = config.node
-  const keys = new CoordinationKeys(cluster)
+  const keys = coordinationKeys(cluster)
   const settings = await readEmbeddedSettings(dataDir, firstStore, keys, options)
   const disks = new Map<string, string | undefined>()
   for (const { dir } of workers) disks.set(dir, (await dataDirId(dir)).split('.')[0])

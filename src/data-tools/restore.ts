@@ -13,7 +13,7 @@ import {
   removePendingRestore,
   type PendingRestore,
 } from '../../coordination/members/pending-restores.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { withRetries } from '../../coordination/store/store-calls.ts'
 import type { ConnectorDefinition } from '../../core/ports/queues.ts'
 import type { NodeConfig } from '../config/schema.ts'
@@ -95,7 +95,7 @@ async function restoreFrom(
   }
   try {
     opened = await openCoordination(config, first.store, ports)
-    const context = { ...ports, store: opened.coordinationStore, keys: new CoordinationKeys(cluster) }
+    const context = { ...ports, store: opened.coordinationStore, keys: coordinationKeys(cluster) }
     const checkMember = (state: MemberState): void => assertReplaceable(state, options)
     // Checked again later; this saves unpacking a backup that would be refused.
     await checkTrial(context, isTrial, members)

@@ -1,4 +1,4 @@
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { pause } from '../../core/backoff.ts'
 import { errorMessage } from '../../core/errors.ts'
 import type { Logger } from '../../core/ports/logger.ts'
@@ -45,7 +45,7 @@ export class EtcdSupervisor {
     const directory = new MemberDirectory(config)
     await directory.open()
     const admin = await openEtcdAdmin(config, ports.clock)
-    const keys = new CoordinationKeys(config.node.cluster)
+    const keys = coordinationKeys(config.node.cluster)
     return new EtcdSupervisor({ ...ports, etcd: config.coordination.etcd, keys, self, directory, admin })
   }
 

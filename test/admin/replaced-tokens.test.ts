@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { mkdir } from 'node:fs/promises'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import type { AdminTokens } from '../../src/admin/callers.ts'
 import { tokenFingerprint } from '../../src/config/setting-fingerprints.ts'
 import { INITIAL_TOKEN, tokenHistoryFile } from '../../src/node/data-dir.ts'
@@ -45,7 +45,7 @@ describe('An admin token that the cluster has replaced', function () {
     )
 
   const entriesAt = async (prefix: 'members' | 'replacedTokens') =>
-    (await connection.coordinationStore.range(new CoordinationKeys(cluster)[prefix])).entries
+    (await connection.coordinationStore.range(coordinationKeys(cluster)[prefix])).entries
   const untilRecorded = (count: number) =>
     until(async () => (await entriesAt('replacedTokens')).length === count)
   const untilPublished = () =>

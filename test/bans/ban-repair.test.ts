@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { Bans, banSetting } from '../../src/bans/bans.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { SimCoordinationService } from '../../sim/ports/sim-coordination-store.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import type { CoordinationOperation } from '../../core/ports/coordination-store.ts'
 import { CutOffStore } from '../coordination/support/cut-off-store.ts'
 
 describe('bans in a replaced coordination store', () => {
-  const keys = new CoordinationKeys('test')
+  const keys = coordinationKeys('test')
   let clock: VirtualClock
   let service: SimCoordinationService
   let nodes: { readonly store: CutOffStore; readonly bans: Bans }[]

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { Bans, banSetting } from '../../src/bans/bans.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { SimCoordinationService } from '../../sim/ports/sim-coordination-store.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { CutOffStore } from '../coordination/support/cut-off-store.ts'
@@ -9,7 +9,7 @@ describe('Bans', () => {
   it('deletes expired bans when it adds one, except those that another node has renewed', async () => {
     const clock = new VirtualClock()
     const service = new SimCoordinationService(clock)
-    const keys = new CoordinationKeys('test')
+    const keys = coordinationKeys('test')
     const store = new CutOffStore(service.connect(), clock)
     const lagging = new Bans({ store, keys, clock, disconnect() {} })
     const other = new Bans({ store: service.connect(), keys, clock, disconnect() {} })

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { CoordinationContext } from '../../coordination/coordination-context.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import type { StorePage } from '../../core/ports/storage/store.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { SimCoordinationService } from '../../sim/ports/sim-coordination-store.ts'
@@ -23,7 +23,7 @@ type StartSetting = (context: CoordinationContext) => SettingNode | Promise<Sett
 /** The behaviour of every kind of cluster setting that nodes cache and repair. */
 export function settingContract(kind: string, start: StartSetting): void {
   describe(`the cluster setting "${kind}"`, () => {
-    const keys = new CoordinationKeys('test')
+    const keys = coordinationKeys('test')
     let clock: VirtualClock
     let random: SeededRandom
     let service: SimCoordinationService

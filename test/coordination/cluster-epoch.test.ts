@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { AwaitedOwners } from '../../coordination/members/awaited-owners.ts'
 import { ClusterEpoch } from '../../coordination/store/cluster-epoch.ts'
 import type { CoordinationEntry, CoordinationStore } from '../../core/ports/coordination-store.ts'
@@ -40,7 +40,7 @@ describe('ClusterEpoch', () => {
     }
     const memory = { load: () => Promise.resolve(undefined), save() {} }
     const context = { store, clock, logger: new RecordingLogger(), memory, revision: () => 0 }
-    const keys = new CoordinationKeys('test')
+    const keys = coordinationKeys('test')
     const epoch = new ClusterEpoch({
       ...context,
       keys,

@@ -6,7 +6,7 @@ import type { HistogramReading } from '../../core/ports/operator/node-status.ts'
 import type { ClaimAnswer } from '../../core/ports/session-ownership.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { until } from '../contract/harness.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { decodeHandoffAnswer, encodeHandoffRequest } from '../../coordination/records/handoff-record.ts'
 import { LEASE_TTL_MS, plainClaim, SimCluster, SimDisk, type SimNode } from './support/sim-cluster.ts'
 
@@ -50,7 +50,7 @@ describe('Coordinator: session ownership', () => {
   it('answers a takeover request sent through the store only after resuming interrupted migrations at startup', async () => {
     const [a] = (await cluster.start('a')) as [SimNode]
     Object.assign(a.sessions.held, { expiryOf: () => undefined })
-    const keys = new CoordinationKeys('test')
+    const keys = coordinationKeys('test')
     const [owner, claimant] = [a.coordinator, { nodeId: 'b', incarnation: 999 }]
     const key = `${keys.handoffsBetween({ nodeId: 'a', incarnation: owner.incarnation }, claimant)}1`
     const token = { epoch: 1, revision: 1 }
@@ -454,7 +454,7 @@ describe('Coordinator: session ownership', () => {
       const taken = ['c0', 'c700', 'c1499']
       for (const clientId of taken) await claimed(b, clientId)
 
-      const keys = new CoordinationKeys('test')
+      const keys = coordinationKeys('test')
       const transact = again.store.transact.bind(again.store)
       const comparedPages: string[][] = []
       let failedPage: string[] | undefined

@@ -6,7 +6,7 @@ import {
   recordOperation,
   rewriteDirectory,
 } from '../../coordination/directory/stored-directory.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { directoryLimits, type DirectoryEvent, type UserRecord } from '../../core/ports/directory.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { SimCoordinationService } from '../../sim/ports/sim-coordination-store.ts'
@@ -15,7 +15,7 @@ import { silentLogger as logger } from '../support/silent-logger.ts'
 import { CutOffStore } from './support/cut-off-store.ts'
 
 describe('ClusterDirectory', () => {
-  const keys = new CoordinationKeys('test')
+  const keys = coordinationKeys('test')
   const random = new SeededRandom(1)
   let clock: VirtualClock
   let service: SimCoordinationService

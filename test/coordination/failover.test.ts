@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { requestFailover } from '../../coordination/replication/failover-request.ts'
 import { decodeReplicaRecord } from '../../coordination/records/replica-record.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { limits } from '../../core/limits.ts'
 import type { InSyncRecord } from '../../core/ports/replication/in-sync-record.ts'
@@ -159,7 +159,7 @@ describe('replica records and failover', () => {
         clock,
         logger,
         random: new SeededRandom(1),
-        keys: new CoordinationKeys('test'),
+        keys: coordinationKeys('test'),
       }
       await cluster.settled(
         requestFailover(context, { nodeId: 'a', disk: 'disk of a', waitMaxMs: FAILURE_DETECTED_MS }),

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { EmbeddedCoordinationStore } from '../../coordination/embedded/embedded-coordination-store.ts'
 import { addPendingRestores, readPendingRestores } from '../../coordination/members/pending-restores.ts'
 import { decodeHandoffRequest, encodeHandoffRequest } from '../../coordination/records/handoff-record.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { limits } from '../../core/limits.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
@@ -23,7 +23,7 @@ describe('Coordination in a cluster of the largest supported size', () => {
       clock,
       random: new SeededRandom(1),
     })
-    const cluster = { store, keys: new CoordinationKeys('test') }
+    const cluster = { store, keys: coordinationKeys('test') }
     const nodes = Array.from({ length: limits.membersMax }, (_, i) => ({ nodeId: `n${i}`, takenAtMs: 1 }))
     const [pending] = await Promise.all([
       addPendingRestores(cluster, nodes).then(() => readPendingRestores(cluster)),

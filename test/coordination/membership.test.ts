@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { Membership } from '../../coordination/members/membership.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { LEASE_TTL_MS, SimCluster, type SimNode } from './support/sim-cluster.ts'
 
 describe('Membership', () => {
@@ -9,7 +9,7 @@ describe('Membership', () => {
     const [a] = (await cluster.start('a')) as [SimNode]
     const watcher = (): Membership =>
       new Membership(
-        { store: a.store, keys: new CoordinationKeys('test'), logger: a.logger },
+        { store: a.store, keys: coordinationKeys('test'), logger: a.logger },
         {
           onChanged: () => undefined,
           onKeyAbsent: () => undefined,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { fenceEarlierIncarnations } from '../../coordination/peer-leases/operator-fence.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { LEASE_TTL_MS, SimCluster, SimDisk, type SimNode } from './support/sim-cluster.ts'
 
 const PERSISTENT = { expiryIntervalSeconds: 3600 }
@@ -49,7 +49,7 @@ describe('Killed members that all return under a new host name', () => {
     const [a] = await startOn('second', 'other-lock')
     await cluster.advance(3 * LEASE_TTL_MS)
     assert.equal(await resume(a), 'refused')
-    await cluster.settled(fenceEarlierIncarnations(a.store, new CoordinationKeys('test')))
+    await cluster.settled(fenceEarlierIncarnations(a.store, coordinationKeys('test')))
     assert.equal(await resume(a), 'claimed')
   })
 })

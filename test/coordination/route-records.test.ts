@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { RouteRecords } from '../../coordination/members/route-records.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { SimCoordinationService } from '../../sim/ports/sim-coordination-store.ts'
@@ -7,7 +7,7 @@ import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { until } from '../contract/harness.ts'
 import { CutOffStore } from './support/cut-off-store.ts'
 
-const keys = new CoordinationKeys('test')
+const keys = coordinationKeys('test')
 
 /** One incarnation with its lease, member key and route records. */
 class RecordsHarness {

@@ -4,7 +4,7 @@ import { DirectoryCache } from '../../coordination/directory/directory-cache.ts'
 import { Bans } from '../../src/bans/bans.ts'
 import { QueueRecords } from '../../src/queues/queue-records.ts'
 import { encodeRecord } from '../../coordination/records/json-record.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { SimCoordinationService } from '../../sim/ports/sim-coordination-store.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { planSettings, readSettings } from '../../src/backup/cluster-settings.ts'
@@ -74,7 +74,7 @@ settingContract('directory', async context => {
 describe('the subscription mode in a backup', () => {
   it('is restored without acknowledgements and with its switch complete, unless the store has a mode', async () => {
     const clock = new VirtualClock()
-    const keys = new CoordinationKeys('test')
+    const keys = coordinationKeys('test')
     const settled = async <T>(work: Promise<T>): Promise<T> =>
       (await Promise.all([work, clock.advance(100)]))[0]
     const storeWith = (records: Record<string, object>) => {

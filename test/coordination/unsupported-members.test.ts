@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { checkMemberReleases } from '../../coordination/members/unsupported-members.ts'
 import { encodeWitnesses } from '../../coordination/peer-leases/witness-list.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { encodeMember } from '../../coordination/records/member-record.ts'
 import type { Member } from '../../core/ports/membership.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { LEASE_TTL_MS, SimCluster, type SimNode } from './support/sim-cluster.ts'
 
 describe('A member of a release older than 0.6.0', () => {
-  const keys = new CoordinationKeys('test')
+  const keys = coordinationKeys('test')
   const OLD_KEY = keys.member('old', 1)
   let cluster: SimCluster
   let a: SimNode

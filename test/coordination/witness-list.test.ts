@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { decodeWitnesses, WitnessList } from '../../coordination/peer-leases/witness-list.ts'
-import { CoordinationKeys, type IncarnationRef } from '../../coordination/records/keys.ts'
+import { coordinationKeys, type IncarnationRef } from '../../coordination/records/keys.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import type { CoordinationStore, CoordinationTransaction } from '../../core/ports/coordination-store.ts'
@@ -40,7 +40,7 @@ describe('A witness list (the members that may grant a node peer leases) whose w
       return Promise.resolve(isResponding ? { outcome: 'done', result } : { outcome: 'unknown' })
     }
     const store = { transact, range: () => Promise.resolve({ entries: [] }) } as unknown as CoordinationStore
-    const context = { store, clock, random: new SeededRandom(1), keys: new CoordinationKeys('test') }
+    const context = { store, clock, random: new SeededRandom(1), keys: coordinationKeys('test') }
     list = new WitnessList(
       { ...context, nodeId: 'a', logger: new RecordingLogger() },
       witnesses => (relied = namesOf(witnesses)),

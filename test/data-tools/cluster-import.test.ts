@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { EmbeddedCoordinationStore } from '../../coordination/embedded/embedded-coordination-store.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { decodeOwnership, putOwnership } from '../../coordination/records/session-record.ts'
 import { compareTokens } from '../../core/ids.ts'
 import type { SessionRecord, StagedOrigin } from '../../core/ports/storage/session-journal.ts'
@@ -21,7 +21,7 @@ import { silentLogger } from '../support/silent-logger.ts'
 
 describe('importing a standalone node into a cluster', () => {
   const ports = { clock: new SystemClock(), random: new SystemRandom(), logger: silentLogger }
-  const keys = new CoordinationKeys('test')
+  const keys = coordinationKeys('test')
   const tokenAt = (revision: number) => ({ epoch: 1, revision })
   let directory: string
   let disks: LevelStore[]

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { fenceEarlierIncarnations } from '../../coordination/peer-leases/operator-fence.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { ClusterWorld } from '../node/support/cluster-world.ts'
 import { brokerOf, resultOf } from '../regressions/support.ts'
 
@@ -25,7 +25,7 @@ describe('The warning fence-needed', () => {
     for (const node of world.nodes) node.loseMachine()
     await world.clock.advance(40_000)
     assert.deepEqual(warningNodes(), ['node-0', 'node-1'])
-    const keys = new CoordinationKeys(world.cluster)
+    const keys = coordinationKeys(world.cluster)
     await resultOf(world, fenceEarlierIncarnations(world.service.connect(), keys))
     await world.clock.advance(2000)
     assert.deepEqual(warningNodes(), [])

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { etcdLoadOf } from '../../coordination/mode/etcd-footprint.ts'
 import { EtcdCoordinationStore } from '../../coordination/etcd/etcd-coordination-store.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import type { CoordinationOperation } from '../../core/ports/coordination-store.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
 import { SystemRandom } from '../../src/system/system-random.ts'
@@ -72,7 +72,7 @@ describe('the estimate of etcd mode, compared with etcd after a switch', functio
         }
       })
       await world.clock.advance(62_000)
-      const prefix = new CoordinationKeys('test').routesOf(node.nodeId, node.coordinator.incarnation)
+      const prefix = coordinationKeys('test').routesOf(node.nodeId, node.coordinator.incarnation)
       const estimate = etcdLoadOf(node.exchange.feedLoad(), prefix.length)
 
       const writes = recordWrites(node, prefix)

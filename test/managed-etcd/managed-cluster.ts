@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { resultOf } from '../../coordination/store/store-calls.ts'
 import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
 import type { Logger } from '../../core/ports/logger.ts'
@@ -26,7 +26,7 @@ import { polling } from '../support/polling.ts'
 
 export const VOTERS = ['a', 'b', 'c'] as const
 const NODES = [...VOTERS, 'd', 'e']
-export const keys = new CoordinationKeys('grapevine')
+export const keys = coordinationKeys('grapevine')
 export const clock = new SystemClock()
 
 export const { eventually } = polling({ timeoutMs: 120_000, intervalMs: 500 })

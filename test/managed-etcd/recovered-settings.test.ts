@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { EmbeddedCoordinationStore } from '../../coordination/embedded/embedded-coordination-store.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { readSettings } from '../../src/backup/cluster-settings.ts'
 import { banSetting } from '../../src/bans/bans.ts'
 import {
@@ -14,7 +14,7 @@ import { MemoryStore } from '../../src/storage/memory-store.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
 import { SystemRandom } from '../../src/system/system-random.ts'
 
-const keys = new CoordinationKeys('test')
+const keys = coordinationKeys('test')
 
 /** A disk at `revision`, with one user and one ban that are named after it. */
 function disk(revision: number, clusterId = 'former'): SavedSettings {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import type { SimClient } from '../../sim/clients/sim-client.ts'
 import type { SimNode } from '../../sim/world/sim-node.ts'
 import { session, subscription } from '../contract/session-journal-contract.ts'
@@ -59,7 +59,7 @@ describe('A restarted node that serves before it has verified all stored session
   async function crashDuringClaim(): Promise<void> {
     home.boot()
     await world.clock.advance(READY_MS)
-    const key = new CoordinationKeys(world.cluster).session('device')
+    const key = coordinationKeys(world.cluster).session('device')
     const revision = () => world.service.state.get(key)?.modRevision
     const stored = revision()
     device.connect()

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { encodeIncarnation } from '../../coordination/records/incarnation-record.ts'
 import { encodeRecord, parseRecord } from '../../coordination/records/json-record.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { limits, NEVER_EXPIRES } from '../../core/limits.ts'
 import type { CoordinationOperation } from '../../core/ports/coordination-store.ts'
 import { STORE } from '../../sim/world/network-conditions.ts'
@@ -11,7 +11,7 @@ import { advanceUntil, brokerOf, resultOf } from '../regressions/support.ts'
 import { ClusterWorld } from './support/cluster-world.ts'
 
 const HORIZON_MS = 15_000
-const keys = new CoordinationKeys('sim')
+const keys = coordinationKeys('sim')
 
 describe('The member horizon (PROTOCOL 7.5)', function () {
   this.timeout(120_000)

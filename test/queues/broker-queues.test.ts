@@ -5,7 +5,7 @@ import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { limits } from '../../core/limits.ts'
 import type { LogFields } from '../../core/ports/logger.ts'
 import { BrokerQueues } from '../../src/queues/broker-queues.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 
 describe('BrokerQueues', () => {
   it('logs queue.limit-reached for a configured queue that is not created because `limits.queuesMax` queues exist', async () => {
@@ -15,7 +15,7 @@ describe('BrokerQueues', () => {
     const queues = new BrokerQueues({
       configured: ['queue-0', 'extra'].map(name => ({ ...options, name })),
       mqtt: () => ({ sessions: { held: { loaded: new Map() } } }),
-      ...{ nodeId: 'a', keys: new CoordinationKeys('test'), clock, random: new SeededRandom(1) },
+      ...{ nodeId: 'a', keys: coordinationKeys('test'), clock, random: new SeededRandom(1) },
       logger: { error: (_message: string, fields: LogFields) => void errors.push(fields) },
       store: new SimCoordinationService(clock).connect(),
       transport: { addPeerListener: () => undefined },

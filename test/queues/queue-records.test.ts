@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { QueueRecords } from '../../src/queues/queue-records.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { SimCoordinationService } from '../../sim/ports/sim-coordination-store.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
@@ -8,7 +8,7 @@ import { limits } from '../../core/limits.ts'
 import { queueSetting } from '../../src/queues/queue-setting.ts'
 
 describe('QueueRecords', () => {
-  const keys = new CoordinationKeys('test')
+  const keys = coordinationKeys('test')
   let clock: VirtualClock
   let service: SimCoordinationService
   let records: QueueRecords

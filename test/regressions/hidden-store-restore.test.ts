@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { ClusterWorld } from '../node/support/cluster-world.ts'
 import { advanceUntil } from './support.ts'
 
@@ -59,7 +59,7 @@ describe('A restore of etcd that later revisions have hidden from a starting nod
     const device = await world.connect('device', 'node-1')
     device.disconnect()
     await world.clock.advance(2000)
-    const key = new CoordinationKeys(world.cluster).lastClaim('node-1')
+    const key = coordinationKeys(world.cluster).lastClaim('node-1')
     const written = world.service.state.get(key)
     assert.notEqual(written, undefined)
     await world.connect('device', 'node-1')

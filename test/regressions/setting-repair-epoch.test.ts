@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { KeyValueState } from '../../coordination/embedded/key-value-state.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import type { BrokerNode } from '../../src/node/broker-node.ts'
 import { compileRules } from '../../src/rules/pipeline/rule-set.ts'
 import { ClusterWorld } from '../node/support/cluster-world.ts'
@@ -36,7 +36,7 @@ describe('a restore of etcd that loses a cluster setting', () => {
         for (const node of world.nodes) node.crash('restarted with rules')
         // The leader's first sweep must end, because its reads would detect the restore before any repair.
         await world.clock.advance(120_000)
-        const keys = new CoordinationKeys(world.cluster)
+        const keys = coordinationKeys(world.cluster)
         const revisionOf = (key: string): number => world.service.state.range(key)[0]?.modRevision ?? 0
         const restore = snapshot(world)
         if (losesSession) await world.connect('device', 'node-1')

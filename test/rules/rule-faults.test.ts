@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import type { SimNode } from '../../sim/world/sim-node.ts'
 import { compileRules } from '../../src/rules/pipeline/rule-set.ts'
 import { ruleSetting } from '../../src/rules/rule-setting.ts'
@@ -79,7 +79,7 @@ describe('rules in a simulated cluster', function () {
       await stage.pass(20)
       const read = stage.world.service
         .connect()
-        .get(ruleSetting.prefix(new CoordinationKeys(stage.world.cluster)))
+        .get(ruleSetting.prefix(coordinationKeys(stage.world.cluster)))
       await stage.pass(1)
       assert.deepEqual(JSON.parse(new TextDecoder().decode((await read).entry?.value)), latest)
       assert.deepEqual(first.broker?.features.rules?.list, latest)

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { decodeOwnership } from '../../coordination/records/session-record.ts'
 import type { SimClient } from '../../sim/clients/sim-client.ts'
 import { Stage } from './support/queue-stage.ts'
@@ -23,7 +23,7 @@ describe('A session that is migrating when the coordination store is replaced', 
 
   function recordedOwner(): string | undefined {
     const { cluster, service } = stage.world
-    const entry = service.state.get(new CoordinationKeys(cluster).session('x'))
+    const entry = service.state.get(coordinationKeys(cluster).session('x'))
     return entry && decodeOwnership(entry)?.node
   }
 

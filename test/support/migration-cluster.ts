@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { IConnectPacket, IPublishPacket, Packet } from 'mqtt-packet'
 import { HandoffOwner } from '../../coordination/transfer/handoff-owner.ts'
-import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { SessionChannel } from '../../coordination/transfer/session-channel.ts'
 import { OwnedSessions } from '../../coordination/claims/owned-sessions.ts'
 import { SessionClaims } from '../../coordination/claims/session-claims.ts'
@@ -46,7 +46,7 @@ import { defaultOptions } from '../mqtt/support/mqtt-harness.ts'
 import { payloadsHere } from './payloads-here.ts'
 import { silentLogger } from './silent-logger.ts'
 
-const keys = new CoordinationKeys('test')
+const keys = coordinationKeys('test')
 /** A lease longer than any test, so that it never expires. */
 const LEASE_MS = 10 ** 9
 /** Default time until the other nodes learn of a change in a node's subscriptions. */

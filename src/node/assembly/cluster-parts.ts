@@ -1,6 +1,6 @@
 /** First phase of a broker's assembly: its cluster membership. Replication depends only on this phase. */
 import { Coordinator } from '../../../coordination/coordinator.ts'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import type { ClusterClock } from '../../../core/cluster-clock.ts'
 import { type Member, type MemberDescription } from '../../../core/ports/membership.ts'
 import { ClockSync } from '../../../routing/retained/clock-sync.ts'
@@ -45,7 +45,7 @@ export function assembleCluster(
     isLinked: peer => transport.isUp(peer),
     isActive: () => coordinator.mayAcknowledge(),
   })
-  const keys = new CoordinationKeys(options.cluster)
+  const keys = coordinationKeys(options.cluster)
   // The dependencies that all features share.
   const context = {
     ...ports,

@@ -5,7 +5,7 @@
  */
 import type { Coordinator } from '../../../coordination/coordinator.ts'
 import { etcdLoadOf } from '../../../coordination/mode/etcd-footprint.ts'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys, type CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { decodeOwnership } from '../../../coordination/records/session-record.ts'
 import type { InterestExchange } from '../../../gossip/interest-exchange.ts'
 import type { ForwardQueueStatus } from '../../../routing/forward/forwarder-stats.ts'
@@ -96,7 +96,7 @@ export class BrokerControl implements NodeControl {
   constructor(context: ControlContext, clients: ClientControl) {
     this.clients = clients
     this.#context = context
-    this.#keys = new CoordinationKeys(context.cluster)
+    this.#keys = coordinationKeys(context.cluster)
     this.#listings = new Listings(context.random)
     this.#sorter = new SessionSorter(context.clients, context.clock)
     const { coordinator } = context

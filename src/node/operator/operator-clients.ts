@@ -1,4 +1,4 @@
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import { decodeOwnership } from '../../../coordination/records/session-record.ts'
 import type { ClientId, NodeId } from '../../../core/ids.ts'
 import { isInProcessId } from '../../../core/in-process.ts'
@@ -74,7 +74,7 @@ export class OperatorClients implements ClientControl {
     const { nodeId, cluster, coordinationStore, sessions } = this.#context
     const { held, establisher, commits } = sessions
     if (queueNameOf(clientId) !== undefined || isInProcessId(clientId)) return 'internal'
-    const { entry } = await coordinationStore.get(new CoordinationKeys(cluster).session(clientId))
+    const { entry } = await coordinationStore.get(coordinationKeys(cluster).session(clientId))
     const owner = (entry && decodeOwnership(entry))?.node ?? nodeId
     if (owner !== nodeId) return { owner }
     // A session that was restored from disk must be claimed before this incarnation changes it.

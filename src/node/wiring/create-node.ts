@@ -4,7 +4,7 @@
  */
 import { flushCompileCache } from 'node:module'
 import { fenceEarlierIncarnations } from '../../../coordination/peer-leases/operator-fence.ts'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import { createAdminServer, type AdminServerOptions } from '../../admin/admin-server.ts'
 import { Callers } from '../../admin/callers.ts'
 import { givenSources } from '../../config/listener-rules.ts'
@@ -238,7 +238,7 @@ async function openAdmin(
     ...parts,
     recovery: {
       backup: pauseMs => backup.take(pauseMs),
-      fence: () => fenceEarlierIncarnations(coordinationStore, new CoordinationKeys(config.node.cluster)),
+      fence: () => fenceEarlierIncarnations(coordinationStore, coordinationKeys(config.node.cluster)),
     },
     etcdStatus: () => managedEtcdStatus(config, ports),
     ...broker.features,

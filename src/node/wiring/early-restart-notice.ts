@@ -4,7 +4,7 @@ import { access } from 'node:fs/promises'
 import { join } from 'node:path'
 import { readEtcdAccess } from '../../../coordination/etcd/etcd-access.ts'
 import { putIfAbsent } from '../../../coordination/etcd/put-if-absent.ts'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import { encodeRestartNotice } from '../../../coordination/replication/restart-notice.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import { lastJoinedName } from '../data-dir.ts'
@@ -28,7 +28,7 @@ export async function writeEarlyRestartNotice({ node, coordination, sessions }: 
     // The configured etcd might be that of production, where the same node id is in use.
     if (await isTrialDirectory(node.dataDir)) return
     await putIfAbsent(etcd.endpoints, await readEtcdAccess(etcd, etcd.endpoints), {
-      key: new CoordinationKeys(node.cluster).restarting(await lastJoinedName(node.dataDir, node.id)),
+      key: coordinationKeys(node.cluster).restarting(await lastJoinedName(node.dataDir, node.id)),
       value: encodeRestartNotice(0, PROCESS_ID),
       ttlMs: Math.min(sessions.restartGraceMs, LEASES * leaseTtlMs),
     })

@@ -1,6 +1,6 @@
 import { access } from 'node:fs/promises'
 import { join } from 'node:path'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import { RestartNotice } from '../../../coordination/replication/restart-notice.ts'
 import { systemErrorCode } from '../../../core/errors.ts'
 import type { NodeId } from '../../../core/ids.ts'
@@ -50,7 +50,7 @@ async function changeNotice(
     await access(join(node.dataDir, 'store'))
     const nodeId = await lastJoinedName(node.dataDir, node.id)
     const etcd = await connectEtcd(config, ports)
-    const context = { ...ports, store: etcd.coordinationStore, keys: new CoordinationKeys(node.cluster) }
+    const context = { ...ports, store: etcd.coordinationStore, keys: coordinationKeys(node.cluster) }
     await change(new RestartNotice(context, sessions.restartGraceMs, PROCESS_ID), nodeId)
     await etcd.close()
   } catch {

@@ -1,6 +1,6 @@
 import { resolveNodeId } from '../../../coordination/replication/node-name.ts'
 import { decodeReplicaRecord } from '../../../coordination/records/replica-record.ts'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import type { CoordinationContext } from '../../../coordination/coordination-context.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import type { NodeId } from '../../../core/ids.ts'
@@ -27,7 +27,7 @@ export async function joiningName(
 ): Promise<Pick<BrokerOptions, 'nodeId' | 'configuredId'>> {
   const { logger } = context
   const [disk = ''] = ownDirId.split('.')
-  const keys = new CoordinationKeys(node.cluster)
+  const keys = coordinationKeys(node.cluster)
   // With default settings, a running replica host normally begins a failover within two lease TTLs of the failure. It waits longer if the
   // node has a restart notice or had migrated all its sessions.
   const patienceMs = 2 * coordination.leaseTtlMs
@@ -55,7 +55,7 @@ export async function isFailedOver(
   cluster: string,
   { name, ownDirId }: { readonly name: NodeId; readonly ownDirId: string },
 ): Promise<boolean> {
-  const { entry } = await store.get(new CoordinationKeys(cluster).replicaRecord(name))
+  const { entry } = await store.get(coordinationKeys(cluster).replicaRecord(name))
   const { standIn, disks = [] } = (entry && decodeReplicaRecord(entry)) ?? {}
   return standIn !== undefined && !disks.includes(ownDirId.split('.')[0] ?? '')
 }

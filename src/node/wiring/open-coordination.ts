@@ -1,4 +1,4 @@
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import { StoreGuard } from '../../../coordination/store/store-guard.ts'
 import { StoreSize } from '../../../coordination/store/store-size.ts'
 import type { BasePorts } from '../../../core/ports/base-ports.ts'
@@ -43,7 +43,7 @@ export async function connectEtcd(
     ...etcd,
     isManaged: etcd.managed.voters.length > 0,
     access,
-    probeKey: new CoordinationKeys(cluster).epoch,
+    probeKey: coordinationKeys(cluster).epoch,
     ...ports,
   })
   const refreshing = access.tls && ports.clock.repeat(REFRESH_INTERVAL_MS, () => void access.refresh?.())
@@ -65,7 +65,7 @@ export function guardCoordination(
   ports: BasePorts,
   closers: Closers,
 ): { coordinationStore: StoreGuard; storeSize: StoreSize; storeRefusal: StoreGuard['refusal'] } {
-  const guard = new StoreGuard(store, ports, new CoordinationKeys(cluster).sessions)
+  const guard = new StoreGuard(store, ports, coordinationKeys(cluster).sessions)
   const storeSize = new StoreSize(guard, ports)
   closers.add(() => storeSize.close())
   closers.add(() => guard.refusal.close())

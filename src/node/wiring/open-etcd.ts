@@ -1,5 +1,5 @@
 import { checkMemberReleases } from '../../../coordination/members/unsupported-members.ts'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import { systemErrorCode } from '../../../core/errors.ts'
 import { countFailedStart } from './failed-start.ts'
 import { connectEtcd, type OpenedCoordination } from './open-coordination.ts'
@@ -18,7 +18,7 @@ export async function openEtcd({
   if (config.coordination.store !== 'etcd' || components.coordinationStore !== undefined) return undefined
   const etcd = await connectEtcd(config, ports)
   closers.add(() => etcd.close())
-  const context = { ...ports, store: etcd.coordinationStore, keys: new CoordinationKeys(config.node.cluster) }
+  const context = { ...ports, store: etcd.coordinationStore, keys: coordinationKeys(config.node.cluster) }
   try {
     await checkMemberReleases(context, config.coordination.leaseTtlMs)
   } catch (error) {

@@ -1,5 +1,5 @@
 import { waitForRestores } from '../../../coordination/members/pending-restores.ts'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import { checkDisk } from '../../../coordination/replication/disk-check.ts'
 import { RestartNotice } from '../../../coordination/replication/restart-notice.ts'
 import { systemErrorCode } from '../../../core/errors.ts'
@@ -42,7 +42,7 @@ export async function openMembership(
     closers.add(() => own.close())
   }
   const coordination = guardCoordination(coordinationStore, cluster, ports, closers)
-  const context = { ...ports, store: coordination.coordinationStore, keys: new CoordinationKeys(cluster) }
+  const context = { ...ports, store: coordination.coordinationStore, keys: coordinationKeys(cluster) }
   const isTrial = await startsAsTrial(context, dataDir)
   if (!isTrial) await waitForRestores(context)
 

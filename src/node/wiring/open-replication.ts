@@ -1,5 +1,5 @@
 import type { Coordinator } from '../../../coordination/coordinator.ts'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import { reservedPorts } from '../../config/listen-addresses.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import { systemErrorCode } from '../../../core/errors.ts'
@@ -106,7 +106,7 @@ export async function openReplication(
     metrics: hostedReplicaMetrics(replication, promotedReplicas, () => replicasSetAside),
     begin: coordinator => {
       const { nodeId, cluster } = options
-      const keys = new CoordinationKeys(cluster)
+      const keys = coordinationKeys(cluster)
       unneeded = new ReplicaCleanup({
         ...ports,
         nodeId,

@@ -6,7 +6,7 @@
  * fingerprint in the coordination store, and records it again if the store loses it.
  */
 import { readMembers } from '../../../coordination/members/unsupported-members.ts'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys, type CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { resultOf } from '../../../coordination/store/store-calls.ts'
 import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
@@ -54,7 +54,7 @@ export class ReplacedTokens {
 
   private constructor(config: NodeConfig, store: CoordinationStore, logger: Logger) {
     this.#store = store
-    this.#keys = new CoordinationKeys(config.node.cluster)
+    this.#keys = coordinationKeys(config.node.cluster)
     this.#file = tokenHistoryFile(config.node.dataDir)
     this.#logger = logger
     this.#config = config

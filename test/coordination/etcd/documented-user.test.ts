@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { readEtcdAccess } from '../../../coordination/etcd/etcd-access.ts'
 import { EtcdCoordinationStore } from '../../../coordination/etcd/etcd-coordination-store.ts'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import { configSchema } from '../../../src/config/schema.ts'
 import { SystemClock } from '../../../src/system/system-clock.ts'
 import { SystemRandom } from '../../../src/system/system-random.ts'
@@ -31,7 +31,7 @@ describe('docs/operate/ETCD.md', function () {
     execFileSync('sh', ['-ec', commands], { cwd: directory, env, stdio: 'pipe' })
 
     const endpoints = [etcd.url]
-    const keys = new CoordinationKeys(configSchema.parse({}).node.cluster)
+    const keys = coordinationKeys(configSchema.parse({}).node.cluster)
     const store = await EtcdCoordinationStore.connect({
       endpoints,
       access: await readEtcdAccess({ username: 'grapevine', passwordFile }, endpoints),

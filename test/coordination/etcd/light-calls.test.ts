@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { EtcdCoordinationStore } from '../../../coordination/etcd/etcd-coordination-store.ts'
 import { LeaseThread } from '../../../coordination/etcd/lease-thread.ts'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import { postponesFailover, RestartNotice } from '../../../coordination/replication/restart-notice.ts'
 import { configSchema } from '../../../src/config/schema.ts'
 import type { LeaseRenewal } from '../../../core/ports/lease-standby.ts'
@@ -101,7 +101,7 @@ describe('Calls to a real etcd that bypass the etcd3 client library', function (
   })
 
   describe('the restart notice that a node writes early in its startup', () => {
-    const keys = new CoordinationKeys('test')
+    const keys = coordinationKeys('test')
     let dataDir: string
 
     beforeEach(async () => (dataDir = await mkdtemp(join(tmpdir(), 'grapevine-notice-'))))

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { OwnerLostPolicy } from '../../../coordination/claims/claim-policy.ts'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import { OwnedSessions } from '../../../coordination/claims/owned-sessions.ts'
 import { SessionClaims } from '../../../coordination/claims/session-claims.ts'
 import { decodeOwnership, type StoredOwnership } from '../../../coordination/records/session-record.ts'
@@ -18,7 +18,7 @@ import { until } from '../../contract/harness.ts'
 import { plainHolder } from './plain-holder.ts'
 import { RecordingLogger } from './recording-logger.ts'
 
-export const keys = new CoordinationKeys('test')
+export const keys = coordinationKeys('test')
 
 interface ClaimantOptions {
   readonly onOwnerLost?: OwnerLostPolicy

@@ -1,5 +1,5 @@
 import { limits } from '../../../core/limits.ts'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import { LeaderDuties } from '../../../coordination/leader/leader-duties.ts'
 import { Leadership } from '../../../coordination/leader/leadership.ts'
 import { encodeOwnership } from '../../../coordination/records/session-record.ts'
@@ -137,7 +137,7 @@ export class SimLeader {
 export class SimLeaders {
   readonly clock = new VirtualClock()
   readonly service = new SimCoordinationService(this.clock)
-  readonly keys = new CoordinationKeys('test')
+  readonly keys = coordinationKeys('test')
   readonly firings: Firing[] = []
   #seed = 0
   #numbers = 0

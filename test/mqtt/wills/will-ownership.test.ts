@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import { decodeOwnership } from '../../../coordination/records/session-record.ts'
 import { STORE } from '../../../sim/world/network-conditions.ts'
 import { ClusterWorld } from '../../node/support/cluster-world.ts'
@@ -8,7 +8,7 @@ const DELAY_MS = 5000
 const DELAYED = { willDelaySeconds: DELAY_MS / 1000 }
 const OWNER = 'node-1'
 const OTHER = 'node-2'
-const keys = new CoordinationKeys('sim')
+const keys = coordinationKeys('sim')
 
 describe('When a session changes its owner', () => {
   let world: ClusterWorld

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { RestartNotice } from '../../../coordination/replication/restart-notice.ts'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import { History } from '../../../sim/clients/history.ts'
 import { SimClient } from '../../../sim/clients/sim-client.ts'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
@@ -54,7 +54,7 @@ describe('A node with an offline session (replicated, unless stated otherwise)',
   /** Writes the restart notice, or deletes it if `disk` is a new one, as a process that starts on `disk` would. No process joins. */
   async function announceStart(progress: () => number, disk = home.diskId): Promise<RestartNotice> {
     const ports = { store: world.service.connect(), clock: world.clock, logger: silentLogger }
-    const notice = new RestartNotice({ ...ports, keys: new CoordinationKeys('sim') }, RESTART_GRACE_MS)
+    const notice = new RestartNotice({ ...ports, keys: coordinationKeys('sim') }, RESTART_GRACE_MS)
     void notice.announceStart(home.nodeId, disk, progress)
     await world.clock.advance(100)
     return notice

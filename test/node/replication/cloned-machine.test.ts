@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import { FaultInjector } from '../../../sim/chaos/fault-injector.ts'
 import { ClusterWorld } from '../support/cluster-world.ts'
 
@@ -19,7 +19,7 @@ describe('The clone of a running machine', function () {
         { kind: 'machine', name: 'clone', node: 'node-0', atMs: 5000, durationMs: 15_000 },
       ])
       await world.clock.advance(20_000)
-      const registered = world.service.state.range(new CoordinationKeys('sim').members)
+      const registered = world.service.state.range(coordinationKeys('sim').members)
       assert.equal(registered.length, 3 - cutOff.length)
       assert.match(world.trace.lines.join('\n'), /clone of node-0.*failed to start: another live process/)
       assert.equal(broker?.coordinator.mayAcknowledge(), true)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { cp, rm } from 'node:fs/promises'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys, type CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { encodeRestartNotice, postponesFailover } from '../../../coordination/replication/restart-notice.ts'
 import { decodeMember } from '../../../coordination/records/member-record.ts'
 import { decodeReplicaRecord } from '../../../coordination/records/replica-record.ts'
@@ -30,7 +30,7 @@ describe('A node on etcd', function () {
   after(() => etcd.close())
   beforeEach(async () => {
     config = configOf('a', { etcd: etcd.url })
-    keys = new CoordinationKeys(config.node.cluster)
+    keys = coordinationKeys(config.node.cluster)
     connection = await connectEtcd(config, {
       clock: new SystemClock(),
       random: new SystemRandom(),

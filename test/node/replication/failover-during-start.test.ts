@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { encodeReplicaRecord } from '../../../coordination/records/replica-record.ts'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import { configSchema } from '../../../src/config/schema.ts'
 import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
 import { claimDataDir, dataDirId, lastJoinedName } from '../../../src/node/data-dir.ts'
@@ -14,7 +14,7 @@ import {
 } from '../../../src/node/wiring/shared-coordination.ts'
 import { silentLogger } from '../../support/silent-logger.ts'
 
-const keys = new CoordinationKeys('test')
+const keys = coordinationKeys('test')
 
 describe('A node that restarts after a crash', function () {
   this.timeout(30_000)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { type ReplicaRecord, encodeReplicaRecord } from '../../../coordination/records/replica-record.ts'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import { configSchema } from '../../../src/config/schema.ts'
 import type { PrimaryDiskMark } from '../../../core/ports/storage/epoch-memory.ts'
@@ -10,7 +10,7 @@ import { silentLogger } from '../../support/silent-logger.ts'
 
 describe('A starting node', () => {
   const config = configSchema.parse({ node: { id: 'a', cluster: 'test' }, auth: { anonymous: true } })
-  const keys = new CoordinationKeys('test')
+  const keys = coordinationKeys('test')
   let cluster: SimCluster
   let b: SimNode
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { encodeRecord } from '../../../coordination/records/json-record.ts'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import { decodeReplicaRecord } from '../../../coordination/records/replica-record.ts'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import type { MemberReplica } from '../../../core/ports/membership.ts'
@@ -32,7 +32,7 @@ describe('A hosted replica', () => {
     const released = new Set<HostedReplica>()
     unneeded = new ReplicaCleanup({
       ...{ nodeId: 'b', clock: cluster.clock, random: new SeededRandom(1), logger: silentLogger },
-      ...{ store: b.store, keys: new CoordinationKeys('test'), coordinator: b.coordinator },
+      ...{ store: b.store, keys: coordinationKeys('test'), coordinator: b.coordinator },
       replication: {
         held: () => kept.filter(copy => !released.has(copy)),
         release: copy => {
@@ -137,7 +137,7 @@ describe('A hosted replica', () => {
   })
 
   it('is deleted without a grace period if its owner is a former member, so that frequent restarts cannot keep it', async () => {
-    const key = new CoordinationKeys('test').formerMember('gone')
+    const key = coordinationKeys('test').formerMember('gone')
     const put = { type: 'put', key, value: encodeRecord({ incarnation: 1 }) } as const
     await cluster.settled(b.store.transact({ compare: [], success: [put], failure: [] }))
     kept = [{ nodeId: 'gone', name: 'copy-1', disk: 'disk of the copy' }]

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import { decodeReplicaRecord, type ReplicaRecord } from '../../../coordination/records/replica-record.ts'
 import { History, payloadOf } from '../../../sim/clients/history.ts'
 import { SimClient } from '../../../sim/clients/sim-client.ts'
@@ -72,7 +72,7 @@ describe('A session on a promoted replica', function () {
   }
 
   function record(): ReplicaRecord | undefined {
-    const entry = world.service.state.get(new CoordinationKeys('sim').replicaRecord(home.nodeId))
+    const entry = world.service.state.get(coordinationKeys('sim').replicaRecord(home.nodeId))
     return entry && decodeReplicaRecord(entry)
   }
 

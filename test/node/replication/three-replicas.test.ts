@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import { decodeReplicaRecord, type ReplicaRecord } from '../../../coordination/records/replica-record.ts'
 import { payloadOf } from '../../../sim/clients/history.ts'
 import type { SimClient } from '../../../sim/clients/sim-client.ts'
@@ -34,7 +34,7 @@ describe('A node with a replication factor of 3 and a minimum of 2 in sync', fun
   afterEach(() => assert.deepEqual(world.uncaughtErrors, []))
 
   function record(): ReplicaRecord | undefined {
-    const entry = world.service.state.get(new CoordinationKeys('sim').replicaRecord(home.nodeId))
+    const entry = world.service.state.get(coordinationKeys('sim').replicaRecord(home.nodeId))
     return entry && decodeReplicaRecord(entry)
   }
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import { ClusterWorld, READY_MS } from '../support/cluster-world.ts'
 
 /** Time allowed from the loss of a machine until its promoted replica has migrated one session. */
@@ -25,7 +25,7 @@ describe('A session whose claim reached the coordination store, but neither the 
     await world.clock.advance(2 * READY_MS)
     assert.deepEqual([world.holdersOf('device'), home.broker?.copy], [['node-0'], { at: 'node-1' }])
 
-    const key = new CoordinationKeys(world.cluster).session('device')
+    const key = coordinationKeys(world.cluster).session('device')
     const revision = (): number => world.service.state.get(key)?.modRevision ?? 0
     const storedRevision = revision()
     device.connect()

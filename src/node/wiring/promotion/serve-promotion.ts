@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 // Preloads the etcd client while the child is idle, so that loading it does not delay the failover.
 import '../../../../coordination/etcd/etcd-coordination-store.ts'
-import { CoordinationKeys } from '../../../../coordination/records/keys.ts'
+import { coordinationKeys } from '../../../../coordination/records/keys.ts'
 import { postponesFailover } from '../../../../coordination/replication/restart-notice.ts'
 import { HookRules, type AccessHooks } from '../../../auth/access-hooks.ts'
 import { loadAcl, type AclSettings } from '../../../auth/load-acl.ts'
@@ -121,7 +121,7 @@ async function run(
   closers.add(() => etcd.close())
   const coordination = guardCoordination(etcd.coordinationStore, options.cluster, ports, closers)
   if (preload !== undefined) {
-    const noticeKey = new CoordinationKeys(options.cluster).restarting(replica.nodeId)
+    const noticeKey = coordinationKeys(options.cluster).restarting(replica.nodeId)
     if (postponesFailover((await etcd.coordinationStore.get(noticeKey)).entry))
       throw new Error('the node is restarting')
     logger.info('preloading the sessions of an unreachable node', {
