@@ -19,3 +19,11 @@ const QUICK = [
 export function isQuick({ path, group }: TestFile): boolean {
   return group === 'unit' || (group !== 'long' && QUICK.some(prefix => path.startsWith(`test/${prefix}`)))
 }
+
+/** A cluster with workers, and an installation from the package. */
+const ESSENTIAL_LONG = ['test/workers/workers.long.test.ts', 'test/packaging/installation.long.test.ts']
+
+/** True if CI runs the file however slow the machine is. */
+export function isEssential(file: TestFile): boolean {
+  return isQuick(file) || ESSENTIAL_LONG.includes(file.path)
+}

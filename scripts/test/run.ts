@@ -18,11 +18,14 @@ import { NetworkLab } from '../../test/support/network-lab.ts'
 import { compileCache } from '../tool-cache.ts'
 import { CI_TAG, describeFile, root, SOAK_TAG, type Group, type TestFile } from './groups.ts'
 import { packagesOf, providePrograms, type Program } from './programs.ts'
-import { isQuick } from './quick-tier.ts'
+import { isEssential, isQuick } from './quick-tier.ts'
 import type { Results } from './reporter.ts'
 
 const SLOWEST_SHOWN = 15
 const JOBS_MAX = 8
+const ROTATION_MINUTES = 5
+/** With `--minutes`, each group runs in this many parts, between which the time is checked. */
+const PARTS_PER_GROUP = 6
 const DEFAULT_GROUPS: readonly Group[] = ['unit', 'simulation', 'integration', 'system']
 
 const options = yargs(process.argv.slice(2))
@@ -37,11 +40,7 @@ const options = yargs(process.argv.slice(2))
     jobs: { type: 'number', default: Math.min(availableParallelism(), JOBS_MAX), describe: 'files at once' },
     ci: { type: 'boolean', describe: `also run the long tests that are tagged ${CI_TAG}` },
     rotation: { type: 'number', describe: 'run long tests in a rotation that begins with this file number' },
-    minutes: {
-      type: 'number',
-      default: 5,
-      describe: 'with --rotation: start no further file after this time',
-    },
+    minutes: { type: 'number', describe: 'after this time, start only the files that CI always runs' },
     list: { type: 'boolean', describe: 'print the group and requirements of each file, and run nothing' },
   })
   .check(({ jobs }) => (Number.isInteger(jobs) && jobs >= 1) || '--jobs must be a whole number, at least 1')
@@ -68,7 +67,8 @@ for (const signal of ['SIGHUP', 'SIGINT', 'SIGTERM'] as const)
 
 const total: Results = { passed: 0, failed: [], skipped: [], fileMs: {} }
 const fileCpuMs: Record<string, number> = {}
-const groupTimes: string[] = []
+const groupMs: Record<string, number> = {}
+let backgroundLog = ''
 
 if (options.list === true) {
   for (const { group, path, programs, needsNamespaces } of files)
@@ -97,27 +97,49 @@ function isSelected({ group, path, hasCiTests }: TestFile): boolean {
 
 async function runGroups(): Promise<void> {
   const runnable = await withoutUnrunnable(files)
-  const pathsOf = (group: Group): string[] =>
-    runnable.filter(file => file.group === group).map(({ path }) => path)
-  const groups = [...DEFAULT_GROUPS, 'long' as const].filter(group => pathsOf(group).length > 0)
+  const [simulations, others] = partition(runnable, ({ group }) => group === 'simulation')
   // Run simulations in the background: they are CPU-bound but use virtual time, while the other groups mostly wait.
-  const isOverlapping = options.jobs > 1 && groups.length > 1 && groups.includes('simulation')
-  const background = isOverlapping ? runGroup('simulation', pathsOf('simulation'), true) : undefined
-  for (const group of isOverlapping
-    ? [...groups.filter(name => name !== 'simulation'), 'simulation' as const]
-    : groups) {
-    const run = (group === 'simulation' ? background : undefined) ?? runGroup(group, pathsOf(group), false)
-    record(run === background ? `${group} (in the background)` : group, await run)
+  if (options.jobs === 1 || others.length === 0) return runInTurn(runnable, false)
+  await Promise.all([runInTurn(simulations, true), runInTurn(others, false)])
+  process.stdout.write(backgroundLog)
+}
+
+/** Runs one group after another. With `--minutes`, the essential files come first, and the others run while time is left. */
+async function runInTurn(selected: readonly TestFile[], isBackground: boolean): Promise<void> {
+  const { minutes = Infinity } = options
+  const [essential, optional] = partition(selected, file => minutes === Infinity || isEssential(file))
+  const run = async (group: Group, paths: readonly string[]): Promise<void> =>
+    record(isBackground ? `${group} (in the background)` : group, await runGroup(group, paths, isBackground))
+  for (const [group, paths] of byGroup(essential)) await run(group, paths)
+  for (const [group, paths] of byGroup(optional)) {
+    const size = Math.ceil(paths.length / PARTS_PER_GROUP)
+    while (paths.length > 0 && process.uptime() < minutes * 60) await run(group, paths.splice(0, size))
+    total.skipped.push(...paths.map(path => `${path}: no time was left`))
   }
+}
+
+function byGroup(selected: readonly TestFile[]): [Group, string[]][] {
+  return [...DEFAULT_GROUPS, 'long' as const].flatMap(group => {
+    const paths = selected.filter(file => file.group === group).map(({ path }) => path)
+    return paths.length > 0 ? [[group, paths]] : []
+  })
+}
+
+function partition(
+  selected: readonly TestFile[],
+  test: (file: TestFile) => boolean,
+): [TestFile[], TestFile[]] {
+  return [selected.filter(test), selected.filter(file => !test(file))]
 }
 
 /** Runs one file after another until the time is up and at least one test has run. */
 async function runRotation(number: number): Promise<void> {
+  const { minutes = ROTATION_MINUTES } = options
   const first = number % files.length
   for (const file of [...files.slice(first), ...files.slice(0, first)]) {
     for (const { path } of await withoutUnrunnable([file]))
       record(path, await runGroup('long', [path], false))
-    if (process.uptime() > options.minutes * 60 && total.passed + total.failed.length > 0) return
+    if (process.uptime() > minutes * 60 && total.passed + total.failed.length > 0) return
   }
 }
 
@@ -125,8 +147,8 @@ function record(
   name: string,
   { passed, failed, skipped, fileMs, cpuTimes, elapsedMs, log }: GroupResults,
 ): void {
-  process.stdout.write(log)
-  groupTimes.push(`${seconds(elapsedMs)}  ${name}`)
+  backgroundLog += log
+  groupMs[name] = (groupMs[name] ?? 0) + elapsedMs
   total.passed += passed
   total.failed.push(...failed)
   total.skipped.push(...skipped)
@@ -140,7 +162,10 @@ function report(): boolean {
   if (total.passed + total.failed.length + total.skipped.length === 0) total.failed.push('no test matches')
   printLargest('Most CPU time', fileCpuMs)
   printLargest('Slowest files', total.fileMs)
-  printList('Groups', groupTimes)
+  printList(
+    'Groups',
+    Object.entries(groupMs).map(([name, ms]) => `${seconds(ms)}  ${name}`),
+  )
   printList('Skipped', total.skipped)
   printList('Failed', total.failed)
   console.log(`\n${total.passed} passed, ${total.failed.length} failed`)

@@ -90,7 +90,7 @@ describe('the package, installed in an empty folder', function () {
 
   for (const [how, source, installer, tag] of [
     ['a git URL with npm 12', commitAll, installNpm12, ' @soak'],
-    ['a packed tarball', pack, () => Promise.resolve(npm), ''],
+    ['a packed tarball', pack, () => Promise.resolve(npm), ' @ci'],
   ] as const) {
     it(`from ${how} has the tested dependencies, and runs a mesh and the embedding examples${tag}`, async () => {
       const project = join(directory, how.replaceAll(' ', '-'))

@@ -65,7 +65,8 @@ describe('the test runner', () => {
         this.timeout(1); await setTimeout(20); ${creates('b')}; ${waitsFor('a')} })`),
       'c.test.ts': simulation(`it('fails at priority ' + getPriority(), () => { throw new Error('no') })`),
     })
-    assert.match(summary, /unit\n.*simulation \(in the background\)\n/)
+    assert.match(summary, /unit\n/)
+    assert.match(summary, /simulation \(in the background\)\n/)
     assert.match(summary, /\nFailed:\n {2}fails at priority 19\n {4}no\n\n2 passed, 1 failed\n$/)
     assert.equal(code, 1)
   })
@@ -103,6 +104,14 @@ describe('the test runner', () => {
       assert.equal(summary.match(/\w(?=\.long)/g)?.join(''), order)
       assert(summary.endsWith(`\n${count} passed, 0 failed\n`), summary)
     }
+  })
+
+  it('runs only the essential files once the time is up, and names the others', async () => {
+    const files = { 'a.test.ts': passing, 'b.test.ts': `import 'node:child_process'\n${passing}` }
+    const late = await run(files, '', '--minutes', '0')
+    assert.match(late.summary, /Skipped:\n.*b\.test\.ts: no time was left\n\n1 passed, 0 failed\n$/)
+    const early = await run(files, '', '--minutes', '60')
+    assert.match(early.summary, /integration\n\n2 passed, 0 failed\n$/)
   })
 
   it('attributes the CPU time of a child process to the file that started it', async () => {
