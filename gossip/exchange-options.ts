@@ -1,12 +1,11 @@
-import type { Clock } from '../core/ports/clock.ts'
+import type { ClockAndLogger } from '../core/ports/base-ports.ts'
 import type { Gossip } from '../core/ports/gossip.ts'
 import type { InterestRecords } from '../core/ports/interest-records.ts'
-import type { Logger } from '../core/ports/logger.ts'
 import type { PeerAddress, PeerTransport } from '../core/ports/peer-transport.ts'
 import type { LocalIndex, RemoteIndex } from '../core/ports/routing.ts'
 import type { OfflineInterestStore } from './offline-interest-records.ts'
 
-export interface InterestExchangeComponents {
+export interface InterestExchangeComponents extends ClockAndLogger {
   readonly gossip: Gossip
   readonly transport: PeerTransport
   /** The interest records in the coordination store. If undefined, only `gossip` mode is available. */
@@ -21,8 +20,6 @@ export interface InterestExchangeComponents {
   /** The filters of this node's clients. */
   readonly local: Pick<LocalIndex, 'filters'>
   readonly remote: Pick<RemoteIndex, 'node' | 'clear'>
-  readonly clock: Clock
-  readonly logger: Logger
   /** Called when the remote index has the peer's changes up to `sequence`, which may be well before they are acknowledged. */
   readonly onApplied?: (peer: PeerAddress, sequence: number) => void
 }

@@ -11,8 +11,8 @@ import { shapeOfSummary } from '../core/filter-shape.ts'
 import { limits } from '../core/limits.ts'
 import { SEGMENT_BITS, SEGMENT_POSITIONS } from '../core/interest-hash.ts'
 import type { TopicHasher } from '../core/interest-hash.ts'
-import type { Clock, Timer } from '../core/ports/clock.ts'
-import type { Logger } from '../core/ports/logger.ts'
+import type { ClockAndLogger } from '../core/ports/base-ports.ts'
+import type { Timer } from '../core/ports/clock.ts'
 import type { PeerAddress } from '../core/ports/peer-transport.ts'
 import type { RemoteNodeInterest } from '../core/ports/remote-node-interest.ts'
 import type { RemoteIndex, RemoteInterestStatus } from '../core/ports/routing.ts'
@@ -36,11 +36,9 @@ const REPAIR_BACKOFF_DIGESTS_MAX = 64
 
 export type DeltaPath = 'gossip' | 'link' | 'relay'
 
-export interface RemoteInterestComponents {
+export interface RemoteInterestComponents extends ClockAndLogger {
   readonly index: Pick<RemoteIndex, 'node' | 'clear'>
   readonly hasher: TopicHasher
-  readonly clock: Clock
-  readonly logger: Logger
   readonly stats: InterestStats
   /** Requests the differences from the peer. Returns false if the frame cannot be sent. */
   readonly sendPull: (pull: InterestPull) => boolean

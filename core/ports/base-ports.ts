@@ -2,9 +2,12 @@ import type { Clock } from './clock.ts'
 import type { Logger } from './logger.ts'
 import type { Random } from './random.ts'
 
-/** The ports that a node creates first, and that any component with retries needs. */
-export interface BasePorts {
+export interface ClockAndLogger {
   readonly clock: Clock
-  readonly random: Random
   readonly logger: Logger
+}
+
+/** The ports that a node creates first, and that any component with retries needs. */
+export interface BasePorts extends ClockAndLogger {
+  readonly random: Random
 }

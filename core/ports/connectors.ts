@@ -3,10 +3,8 @@ import type { NodeId } from '../ids.ts'
 import type { Publication, RetainedStamp } from '../publication.ts'
 import type { QoS } from '../qos.ts'
 import type { Timeline } from '../timeline.ts'
-import type { Clock } from './clock.ts'
-import type { Logger } from './logger.ts'
+import type { BasePorts } from './base-ports.ts'
 import type { QueueStatus, ConnectorDefinition } from './queues.ts'
-import type { Random } from './random.ts'
 import type { RetainedEntry, RetainedReplica, TopicSet } from './retained.ts'
 import type { LocalPublisher } from './local-publisher.ts'
 
@@ -139,16 +137,13 @@ export interface LocalBroker {
   }
 }
 
-export interface DriverContext {
+export interface DriverContext extends BasePorts {
   readonly nodeId: NodeId
   readonly cluster: string
   /** The id of the connector's queue, which is unique across clusters. */
   readonly connectorId: string
   /** See `QueueDeclaration.formerRemoteFilters`. */
   readonly formerRemoteFilters?: readonly string[] | undefined
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
   /** `label` is unique among the connector's partitions, including the old ones during a resize. */
   readonly partition: { readonly index: number; readonly count: number; readonly label: string }
   /** True for `grapevine connectors test`: the driver must not disturb the running connector or use its client id. */

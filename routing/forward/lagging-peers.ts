@@ -5,8 +5,7 @@
  * A peer that was warned about is logged again when it catches up. A peer is warned about at most once per
  * `WARNING_INTERVAL_MS`; repeats are counted and logged at `debug`.
  */
-import type { Clock } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
+import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import type { ForwardPeer } from './forward-peer.ts'
 import type { ForwarderStats } from './forwarder-stats.ts'
 
@@ -14,9 +13,7 @@ export const MEMBER_LAGGING =
   'a member is lagging: its messages are spooled to an on-disk outbox until it catches up'
 const WARNING_INTERVAL_MS = 60_000
 
-interface LaggingPeersComponents {
-  readonly clock: Clock
-  readonly logger: Logger
+interface LaggingPeersComponents extends ClockAndLogger {
   readonly stats: Pick<ForwarderStats, 'lateness'>
 }
 

@@ -10,8 +10,7 @@
 import type { ClientId } from '../../core/ids.ts'
 import { errorMessage } from '../../core/errors.ts'
 import { limits } from '../../core/limits.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
+import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import type { OutboxRecord } from '../../core/ports/storage/outbox-journal.ts'
 import type { Acceptance } from '../../core/ports/routing.ts'
 import type { Timeline } from '../../core/timeline.ts'
@@ -31,10 +30,8 @@ export interface OutboxLimits {
   readonly outboxBytesMax: number
 }
 
-export interface PeerQueueComponents {
-  readonly clock: Clock
+export interface PeerQueueComponents extends ClockAndLogger {
   readonly timeline: Pick<Timeline, 'now'>
-  readonly logger: Logger
   readonly limits: OutboxLimits
   readonly stats: Pick<ForwarderStats, 'stored' | 'outboxDropped' | 'outboxExpired'>
   /** Time from queueing to acceptance, for publications that did not use an outbox. */

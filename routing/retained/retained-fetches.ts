@@ -7,8 +7,8 @@
  */
 import type { NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
-import type { Clock, Timer } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
+import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
+import type { Timer } from '../../core/ports/clock.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { RetainedEntry } from '../../core/ports/retained.ts'
 import type { RetainedStamp } from '../../core/publication.ts'
@@ -25,10 +25,8 @@ interface FetchedTopics {
   isSuperseded(entry: RetainedEntry): boolean
 }
 
-interface FetchPorts {
+interface FetchPorts extends ClockAndLogger {
   readonly transport: Pick<PeerTransport, 'send'>
-  readonly clock: Clock
-  readonly logger: Logger
 }
 
 interface Fetch {

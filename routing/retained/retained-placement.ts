@@ -8,8 +8,8 @@
  */
 import type { NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
-import type { Clock, Timer } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
+import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
+import type { Timer } from '../../core/ports/clock.ts'
 import { machineOf } from '../../core/ports/membership.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import type {
@@ -38,11 +38,9 @@ import {
   type Holder,
 } from './retained-holders.ts'
 
-export interface PlacementComponents {
+export interface PlacementComponents extends ClockAndLogger {
   readonly transport: PeerTransport
   readonly journal: Pick<SessionJournal, 'appended' | 'committed' | 'onCommitted'>
-  readonly clock: Clock
-  readonly logger: Logger
 }
 
 export interface PlacementOptions {

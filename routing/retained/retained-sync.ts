@@ -8,8 +8,8 @@
  */
 import { evictOldest } from '../../core/collections/evict-oldest.ts'
 import type { NodeId } from '../../core/ids.ts'
+import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
 import type { Member } from '../../core/ports/membership.ts'
 import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { RetainedEntry, RetainedReplica } from '../../core/ports/retained.ts'
@@ -47,16 +47,14 @@ type SyncFrame = Exclude<
   PayloadFrame | SharingFrame | ClockFrame | { type: 'batch' | 'batchAck' }
 >
 
-export interface SyncComponents {
+export interface SyncComponents extends ClockAndLogger {
   readonly transport: PeerTransport
   /** Reports a link once the peer's clock is measured. */
   readonly clockSync: Pick<PeerTransport, 'addPeerListener'>
   readonly replica: RetainedReplica
   readonly placement: Pick<RetainedPlacement, 'isLarge'>
   readonly journal: Pick<SessionJournal, 'isBacklogged' | 'onCommitted'>
-  readonly clock: Clock
   readonly timeline: Pick<Timeline, 'now' | 'downtimeMs'>
-  readonly logger: Logger
 }
 
 export class RetainedSync {

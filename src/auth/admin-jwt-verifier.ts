@@ -1,10 +1,10 @@
 /** Verifies the signature and lifetime of admin JWTs. Imported only if `admin.jwt.jwks` is set, because it loads `jose`. */
 import { errors } from 'jose'
+import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import { errorMessage } from '../../core/errors.ts'
 import type { JwtVerifier } from '../../core/jwt-claims.ts'
 import { readCaFile } from './http-caller.ts'
 import { KeysMissing, loadTokenVerifier, type KeySetCache } from './jwt-keys.ts'
-import type { ServicePorts } from './http-service.ts'
 
 const CLOCK_TOLERANCE_SECONDS = 5
 
@@ -12,7 +12,7 @@ const CLOCK_TOLERANCE_SECONDS = 5
 export async function loadJwtVerifier(
   jwks: string,
   caFile: string | undefined,
-  ports: ServicePorts,
+  ports: ClockAndLogger,
   cache: KeySetCache,
 ): Promise<JwtVerifier> {
   const verify = (await loadTokenVerifier({ jwks }, await readCaFile(caFile), ports, 'admin.jwt', cache))!

@@ -1,4 +1,5 @@
 /** Authorization of publishes and subscriptions by an HTTP service that was written for EMQX or mosquitto-go-auth. */
+import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import { addressOf } from '../../core/address-of.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type {
@@ -9,7 +10,7 @@ import type {
 } from '../../core/ports/topic-authorizer.ts'
 import { readCaFile } from './http-caller.ts'
 import { fillRequest, type RequestTemplate } from './http-request-template.ts'
-import { HttpService, type HttpFormat, type ServicePorts } from './http-service.ts'
+import { HttpService, type HttpFormat } from './http-service.ts'
 
 /** Four times the limit for logins, because a device that reconnects also needs decisions on its will, subscriptions and first messages. */
 const CONNECTIONS_MAX = 256
@@ -32,7 +33,7 @@ interface HttpSettings {
 /** Returns undefined if no service is configured. Rejects with AUTH_FILE_INVALID. */
 export async function loadHttpAuthorizer(
   { http, caFile }: { readonly http: HttpSettings; readonly caFile?: string | undefined },
-  ports: ServicePorts,
+  ports: ClockAndLogger,
 ): Promise<TopicAuthorizer | undefined> {
   const { format, timeoutMs } = http
   const { method, url, headers = http.headers, body, cacheMs } = http.authorize

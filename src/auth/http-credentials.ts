@@ -2,6 +2,7 @@
  * Authentication by an HTTP service. Responses are not cached. In EMQX's format, they can restrict the client:
  * `{"result": "allow", "is_superuser", "acl", "expire_at", "client_attrs"}`.
  */
+import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import { addressOf } from '../../core/address-of.ts'
 import { errorMessage } from '../../core/errors.ts'
 import type { AccessClient, CredentialSource, Credentials, Verdict } from '../../core/ports/access-policy.ts'
@@ -9,7 +10,7 @@ import type { Clock } from '../../core/ports/clock.ts'
 import { grantOf, overrideCheck } from './client-grant.ts'
 import { readCaFile } from './http-caller.ts'
 import { fillRequest, type RequestTemplate } from './http-request-template.ts'
-import { HttpService, type HttpFormat, type ServicePorts } from './http-service.ts'
+import { HttpService, type HttpFormat } from './http-service.ts'
 import { busy, denied, UNKNOWN } from './verdicts.ts'
 
 const CONNECTIONS_MAX = 64
@@ -28,7 +29,7 @@ interface HttpSettings extends Omit<HttpOptions, 'url'> {
 /** Returns undefined if no service is configured. Rejects with AUTH_FILE_INVALID. */
 export async function loadHttpCredentials(
   { http, caFile }: { readonly http: HttpSettings; readonly caFile?: string | undefined },
-  ports: ServicePorts,
+  ports: ClockAndLogger,
 ): Promise<CredentialSource | undefined> {
   const { url, timeoutMs, format } = http
   if (url === undefined) return undefined
@@ -46,7 +47,7 @@ class HttpCredentials implements CredentialSource {
   readonly #clock: Clock
   readonly #checkOverride: ReturnType<typeof overrideCheck>
 
-  constructor(options: HttpOptions, service: HttpService, { clock, logger }: ServicePorts) {
+  constructor(options: HttpOptions, service: HttpService, { clock, logger }: ClockAndLogger) {
     this.#options = options
     this.#service = service
     this.#clock = clock

@@ -7,8 +7,7 @@
 import { addressOf } from '../../core/address-of.ts'
 import { errorMessage } from '../../core/errors.ts'
 import { ThrottledLog } from '../../core/logging/throttled-log.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
+import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import { CircuitBreaker, type BreakerClient } from './circuit-breaker.ts'
 import { HttpCaller, InvalidResponse, type HttpCallerOptions, type HttpResponse } from './http-caller.ts'
 import type { HttpRequest } from './http-request-template.ts'
@@ -21,11 +20,6 @@ const UNAVAILABLE_STATUSES: readonly number[] = [429, 502, 503, 504]
 const TRY_AGAIN_STATUSES: readonly number[] = [408, 421, 425, 449, 499]
 
 export type HttpFormat = 'emqx' | 'go-auth-status' | 'go-auth-json'
-
-export interface ServicePorts {
-  readonly clock: Clock
-  readonly logger: Logger
-}
 
 interface ServiceOptions extends HttpCallerOptions {
   readonly purpose: 'authentication' | 'authorization'
@@ -50,7 +44,7 @@ export class HttpService {
   readonly #breaker: CircuitBreaker
   readonly #log: ThrottledLog
 
-  constructor(options: ServiceOptions, { clock, logger }: ServicePorts) {
+  constructor(options: ServiceOptions, { clock, logger }: ClockAndLogger) {
     this.format = options.format
     this.#purpose = options.purpose
     this.#caller = new HttpCaller(options, clock)

@@ -3,6 +3,7 @@
  * source, but one with an invalid token is refused. An accepted client is disconnected when its token expires.
  */
 import { decodeProtectedHeader, errors, type JWTPayload } from 'jose'
+import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import { errorMessage } from '../../core/errors.ts'
 import { claimText, hasClaim, parseClaim } from '../../core/jwt-claims.ts'
 import type { CredentialSource, Credentials, Verdict } from '../../core/ports/access-policy.ts'
@@ -18,7 +19,6 @@ import {
   type TokenVerifier,
 } from './jwt-keys.ts'
 import { busy, denied, UNKNOWN } from './verdicts.ts'
-import type { ServicePorts } from './http-service.ts'
 
 interface JwtOptions {
   readonly from: 'password' | 'username'
@@ -33,7 +33,7 @@ interface JwtOptions {
 /** Returns undefined if no verification key is configured. Rejects with AUTH_FILE_INVALID. */
 export async function loadJwtCredentials(
   { jwt, caFile }: { readonly jwt: JwtOptions & TokenKeys; readonly caFile?: string | undefined },
-  ports: ServicePorts,
+  ports: ClockAndLogger,
   cache?: KeySetCache,
 ): Promise<JwtCredentials | undefined> {
   const verify = await loadTokenVerifier(jwt, await readCaFile(caFile), ports, 'auth.jwt', cache)

@@ -9,6 +9,7 @@ import {
   type JWTVerifyGetKey,
   type JWTVerifyOptions,
 } from 'jose'
+import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import { decodePem, decodeText } from '../../core/decode-text.ts'
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
 import { isPlaceholder, PLACEHOLDER_IN_FILE } from '../../core/placeholder.ts'
@@ -17,7 +18,6 @@ import type { Logger } from '../../core/ports/logger.ts'
 import { within } from '../../core/promises.ts'
 import { KEY_FILE_BYTES_MAX, readLimitedFile } from './auth-file.ts'
 import { HttpCaller } from './http-caller.ts'
-import type { ServicePorts } from './http-service.ts'
 
 /** The configured source of the JWT verification keys. At most one field is set. */
 export interface TokenKeys {
@@ -45,7 +45,7 @@ export interface KeySetCache {
 export async function loadTokenVerifier(
   { secretFile, publicKeyFile, jwks }: TokenKeys,
   ca: string | undefined,
-  ports: ServicePorts,
+  ports: ClockAndLogger,
   section = 'auth.jwt',
   cache: KeySetCache = {},
 ): Promise<TokenVerifier | undefined> {
@@ -144,7 +144,7 @@ class KeySetEndpoint {
   /** Resolves when the refresh of an old key set has ended or has taken `REFRESH_WAIT_MS`. */
   #refreshWait: Promise<void> | undefined
 
-  constructor(caller: HttpCaller, cache: KeySetCache, { clock, logger }: ServicePorts) {
+  constructor(caller: HttpCaller, cache: KeySetCache, { clock, logger }: ClockAndLogger) {
     this.#caller = caller
     this.#cache = cache
     this.#clock = clock

@@ -12,9 +12,8 @@ import type { NodeConfig } from '../config/schema.ts'
 import { pause } from '../../core/backoff.ts'
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/ids.ts'
-import type { Clock } from '../../core/ports/clock.ts'
+import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
-import type { Logger } from '../../core/ports/logger.ts'
 import type { StorePage } from '../../core/ports/storage/store.ts'
 import { SocketDirectory } from '../mesh/socket-directory.ts'
 import type { Scrubber } from '../storage/integrity/scrubber.ts'
@@ -24,15 +23,13 @@ import { encodeHeader, encodeSection } from './backup-file.ts'
 import { readSettings } from './cluster-settings.ts'
 import { fetchSnapshot, serveSnapshots, type WorkerSnapshot } from './worker-snapshots.ts'
 
-interface NodeBackupContext {
+interface NodeBackupContext extends ClockAndLogger {
   readonly config: NodeConfig
   /** The member id under which this process joined the cluster. */
   readonly member: NodeId
   readonly disk: Pick<LevelStore, 'snapshot'>
   readonly scrubber: Pick<Scrubber, 'verified'>
   readonly coordinationStore: CoordinationStore
-  readonly clock: Clock
-  readonly logger: Logger
 }
 
 /**

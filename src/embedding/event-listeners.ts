@@ -1,8 +1,7 @@
 import type { NodeId } from '../../core/ids.ts'
 import { isInProcessId } from '../../core/in-process.ts'
 import { ThrottledLog } from '../../core/logging/throttled-log.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
+import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import type { ClientEvent } from '../../core/ports/operator/client-events.ts'
 import { webhookEvents, type NodeEvents } from '../../core/ports/operator/node-events.ts'
 import type { Publication } from '../../core/publication.ts'
@@ -12,9 +11,7 @@ import type { NodeEventListener, NodeEventName, NodeEventSource } from './event-
 
 type AnyListener = (event: never) => unknown
 
-interface ListenerPorts {
-  readonly clock: Clock
-  readonly logger: Logger
+interface ListenerPorts extends ClockAndLogger {
   /** The webhooks, which receive every event as well. */
   readonly webhooks: NodeEvents
 }

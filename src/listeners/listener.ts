@@ -1,8 +1,7 @@
 import type { Socket } from 'node:net'
 import type { ConnectionEndLog } from '../../core/logging/connection-end-log.ts'
 import type { Admission } from '../../core/ports/admission.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
+import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import type { WorkerTickets } from './ticket-keys.ts'
 import type { TlsFiles, TlsSource } from './tls-files.ts'
 import type { Validity } from './validity.ts'
@@ -55,9 +54,7 @@ export type ListenerOptions =
   | (ListenAddress & UpgradeOptions & { readonly protocol: 'ws' })
   | (ListenAddress & UpgradeOptions & { readonly protocol: 'wss'; readonly tls: TlsOptions })
 
-export interface ListenerComponents {
-  readonly clock: Clock
-  readonly logger: Logger
+export interface ListenerComponents extends ClockAndLogger {
   /** Records connections that end before they reach the MQTT layer. */
   readonly ended: Pick<ConnectionEndLog, 'note'>
   /** Without it, every handshake begins at once. */

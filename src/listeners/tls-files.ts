@@ -4,7 +4,7 @@ import { createSecureContext, type SecureContextOptions } from 'node:tls'
 import { decodePem } from '../../core/decode-text.ts'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import { limits } from '../../core/limits.ts'
-import type { Clock } from '../../core/ports/clock.ts'
+import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { keyExchangeGroups } from './key-exchange.ts'
 import { RevocationList } from './revocation-list.ts'
@@ -52,10 +52,7 @@ export interface TlsFiles {
  * Reads and validates the files, and returns the options for a TLS server. Rejects with TLS_FILES_UNUSABLE, naming the
  * configuration key and the path. An expired server certificate only causes a warning, because some clients accept it.
  */
-export async function readTlsFiles(
-  files: TlsFiles,
-  { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
-): Promise<LoadedTls> {
+export async function readTlsFiles(files: TlsFiles, { clock, logger }: ClockAndLogger): Promise<LoadedTls> {
   const { section = 'mqtt.tls', certFile, clientCaFile, clientCrlFile } = files
   const source = { files, versions: await fileVersions(files) }
   const cert = await readPem(files, 'certFile')

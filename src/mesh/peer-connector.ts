@@ -2,10 +2,9 @@ import { ownFeatures } from '../../core/capabilities.ts'
 import { errorMessage } from '../../core/errors.ts'
 import { Backoff } from '../../core/backoff.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
-import type { Clock, Timer } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
+import type { BasePorts } from '../../core/ports/base-ports.ts'
+import type { Timer } from '../../core/ports/clock.ts'
 import type { PeerAddress, PeerChannel } from '../../core/ports/peer-transport.ts'
-import type { Random } from '../../core/ports/random.ts'
 import { steppedTimeout } from '../../core/stepped-timeout.ts'
 import type { ChannelStream } from './channel-stream.ts'
 import { encodeHello, optionalChannel, LINK_WIRE_VERSION, peerChannels, toHex } from './hello-codec.ts'
@@ -30,12 +29,9 @@ const RETRY_FIRST_MS = 50
 const RETRY_MS_MAX = 2_000
 const FAILURES_BEFORE_WARNING = 5
 
-export interface PeerConnectorContext {
+export interface PeerConnectorContext extends BasePorts {
   readonly stats: MeshStats
   readonly route: PeerRoute
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
   readonly cluster: string
   /** True if peers may be unable to reach this node's port, so this node dials them sooner. */
   readonly dialsEagerly: boolean

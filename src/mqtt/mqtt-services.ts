@@ -1,12 +1,10 @@
 import type { ConnectionEndLog } from '../../core/logging/connection-end-log.ts'
 import type { BanCandidate } from '../../core/ports/operator/bans.ts'
 import type { ClientEvents } from '../../core/ports/operator/client-events.ts'
-import type { Clock } from '../../core/ports/clock.ts'
+import type { BasePorts } from '../../core/ports/base-ports.ts'
 import type { AccessPolicy } from '../../core/ports/access-policy.ts'
 import type { Admission } from '../../core/ports/admission.ts'
-import type { Logger } from '../../core/ports/logger.ts'
 import type { ClientId } from '../../core/ids.ts'
-import type { Random } from '../../core/ports/random.ts'
 import type { Capacity } from '../../core/ports/capacity.ts'
 import type {
   Forwarder,
@@ -46,11 +44,8 @@ export interface WillStorage {
 }
 
 /** The services that the rest of the node supplies to its MQTT layer. */
-export interface NodeServices {
-  readonly clock: Clock
+export interface NodeServices extends BasePorts {
   readonly timeline: Pick<Timeline, 'now' | 'downtimeMs' | 'stoppedAtWallMs' | 'wallAt' | 'pastAt'>
-  readonly random: Random
-  readonly logger: Logger
   readonly room: Capacity
   readonly admission?: Pick<Admission, 'admitsConnect' | 'paceClose' | 'isBusy'> | undefined
   readonly ownership: SessionOwnership

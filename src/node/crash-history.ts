@@ -1,6 +1,6 @@
 import { errorMessage } from '../../core/errors.ts'
 import { gauge } from '../../core/metric-builders.ts'
-import type { BasePorts } from '../../core/ports/base-ports.ts'
+import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type { Finding } from '../health/health-report.ts'
 import type { NoteFile } from './data-dir.ts'
@@ -11,7 +11,7 @@ const CRASH_LOOP_MIN = 3
 /** The file has this line from a start until a clean stop. Each other line is the wall clock time of a crash. */
 const RUNNING = 'running'
 
-type Ports = Pick<BasePorts, 'clock' | 'logger'>
+type Ports = ClockAndLogger
 
 /**
  * Counts how often a node or worker has recently ended without a clean stop. A crash is dated by the start that finds it. The history is

@@ -8,8 +8,8 @@
  * Heap usage includes garbage, but garbage alone rarely makes the heap full: V8 aims to collect no later than halfway between the live size
  * at the last collection and the limit, which is below `HEAP_FULL` unless about two thirds of the limit were live.
  */
-import type { Clock, Timer } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
+import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
+import type { Timer } from '../../core/ports/clock.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type { Resources, Capacity } from '../../core/ports/capacity.ts'
 import { gauge } from '../../core/metric-builders.ts'
@@ -54,10 +54,8 @@ const DISK_BYTES_PER_MS = 4 * 1024 * 1024
 const DISK_PAUSE_MS_MAX = 2000
 const MIB = 1024 * 1024
 
-interface Components {
+interface Components extends ClockAndLogger {
   readonly resources: Resources
-  readonly clock: Clock
-  readonly logger: Logger
 }
 
 export class ResourceMonitor implements Capacity {

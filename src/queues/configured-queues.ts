@@ -4,9 +4,9 @@
  *
  * If one of them is new, the other members must route to it too, so that a program can publish through any node once this one is ready.
  */
-import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
+import type { Timer } from '../../core/ports/clock.ts'
 import type { Feature } from '../../core/ports/feature.ts'
-import type { Logger } from '../../core/ports/logger.ts'
 import type { ReadinessCheck } from '../../core/ports/operator/node-status.ts'
 import type { QueueControl } from '../../core/ports/queues.ts'
 import type { RouteConfirmation } from './route-confirmation.ts'
@@ -16,9 +16,7 @@ const POLL_MS = 20
 const TIMEOUT_MS = 5000
 const POLL_AFTER_TIMEOUT_MS = 1000
 
-interface ConfiguredQueuesPorts {
-  readonly clock: Clock
-  readonly logger: Logger
+interface ConfiguredQueuesPorts extends ClockAndLogger {
   readonly queues: Pick<QueueControl, 'declared'> & { isRouted(name: string): Promise<boolean> }
   readonly confirmation: RouteConfirmation
 }

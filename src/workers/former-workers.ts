@@ -9,8 +9,7 @@ import type { ConfigOrigin } from '../config/config-reload.ts'
 import type { NodeConfig } from '../config/schema.ts'
 import { workerCount } from '../config/worker-count.ts'
 import type { NodeId } from '../../core/ids.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
+import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import type { SiblingOptions } from '../mesh/sibling-sockets.ts'
 import { startNodeProcesses } from './node-processes.ts'
 import { workerConfig, workerIndices, WORKERS_DIR } from '../config/worker-plan.ts'
@@ -19,9 +18,7 @@ import { workerConfig, workerIndices, WORKERS_DIR } from '../config/worker-plan.
 const DRAIN_TIMEOUT_MS = 3_600_000
 export const SIGNAL_INTERVAL_MS = 250
 
-export interface WorkersPorts {
-  readonly clock: Clock
-  readonly logger: Logger
+export interface WorkersPorts extends ClockAndLogger {
   readonly configOrigin?: ConfigOrigin | undefined
   /** Unix socket of the embedded coordination store, if it is already being served. */
   readonly coordinationSocket?: string | undefined

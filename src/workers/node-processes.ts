@@ -1,8 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import type { NodeConfig } from '../config/schema.ts'
 import { GrapevineError } from '../../core/errors.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
+import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import { writeEarlyRestartNotice } from '../node/wiring/early-restart-notice.ts'
 import { onChildExit } from '../system/child-exit.ts'
 import { heapFlags } from '../system/heap-flags.ts'
@@ -17,10 +16,8 @@ const STDERR = 2
 
 type NodeMessage = Exclude<FromNodeProcess, { type: 'stopping' }>
 
-export interface NodeProcessesOptions {
+export interface NodeProcessesOptions extends ClockAndLogger {
   readonly orders: readonly ToNodeProcess[]
-  readonly clock: Clock
-  readonly logger: Logger
   /** Called when a node starts listening, and again with the new process after each restart. */
   readonly onListening: (node: NodeEndpoints, child: ChildProcess) => void
   readonly onReady?: (nodeId: string) => void

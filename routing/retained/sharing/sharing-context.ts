@@ -1,6 +1,5 @@
 import type { NodeId } from '../../../core/ids.ts'
-import type { Clock } from '../../../core/ports/clock.ts'
-import type { Logger } from '../../../core/ports/logger.ts'
+import type { ClockAndLogger } from '../../../core/ports/base-ports.ts'
 import type { RetainedRole } from '../../../core/ports/membership.ts'
 import type { PeerTransport } from '../../../core/ports/peer-transport.ts'
 import type { RetainedCursor, RetainedEntry, RetainedReplica } from '../../../core/ports/retained.ts'
@@ -26,7 +25,7 @@ interface OwnMessages extends RetainedReplica, RetainedUsage {
   complete(topic: string, done: (whole: Publication | undefined) => void, isBulk: boolean): void
 }
 
-export interface SharingContext extends EntrySource {
+export interface SharingContext extends EntrySource, ClockAndLogger {
   readonly replica: OwnMessages
   readonly placement: Pick<RetainedPlacement, 'isLarge' | 'fetch'>
   readonly transport: PeerTransport
@@ -36,8 +35,6 @@ export interface SharingContext extends EntrySource {
   /** See `TopicTable`. */
   readonly secret: number
   readonly journal: Pick<SessionJournal, 'appended' | 'committed' | 'onCommitted' | 'isBacklogged'>
-  readonly clock: Clock
-  readonly logger: Logger
   /** Returns the other members that have announced a matching subscription. */
   readonly interestedIn: (publication: Publication) => readonly NodeId[]
   readonly hasSubscriber: (topic: string) => boolean

@@ -10,9 +10,9 @@ import type { PasswordVerifier } from '../password-verifier.ts'
 import type { CachedRow, RowCache } from './row-cache.ts'
 import { parseRowHash } from './user-row.ts'
 import { busy, deniedUser, UNKNOWN } from '../verdicts.ts'
-import type { BasePorts } from '../../../core/ports/base-ports.ts'
+import type { ClockAndLogger } from '../../../core/ports/base-ports.ts'
 
-interface Parts extends Omit<BasePorts, 'random'> {
+interface Parts extends ClockAndLogger {
   readonly rows: RowCache
   readonly directory: DirectoryReader
   readonly verifier: PasswordVerifier

@@ -5,10 +5,10 @@
 import { MinHeap } from '../../../core/collections/min-heap.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
-import type { Clock, Timer } from '../../../core/ports/clock.ts'
+import type { ClockAndLogger } from '../../../core/ports/base-ports.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
 import type { SenderStatus } from '../../../core/ports/connectors.ts'
 import type { Refusal } from '../../../core/ports/local-publisher.ts'
-import type { Logger } from '../../../core/ports/logger.ts'
 import type { Delivery, QueueConsumer } from '../../../core/ports/queues.ts'
 import type { HeldPublisher } from '../../../core/ports/routing.ts'
 import { exceedsShare, type TenantRegistry } from '../../../core/ports/tenants.ts'
@@ -30,10 +30,8 @@ const RETRY_MS = 1000
 /** Due messages that are examined in one turn, including those that are set aside for a slow subscriber. */
 const DUE_PER_TURN_MAX = 5000
 
-export interface DelayPorts {
+export interface DelayPorts extends ClockAndLogger {
   readonly nodeId: NodeId
-  readonly clock: Clock
-  readonly logger: Logger
   /** False while this node may have lost the queue, or has not compared its clock with the cluster's. */
   mayPublish(): boolean
   /** Resolves when a client would be acknowledged, without waiting for slow subscribers. They hold `backpressure`. */

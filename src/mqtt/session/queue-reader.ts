@@ -6,8 +6,7 @@
  */
 import { errorMessage } from '../../../core/errors.ts'
 import type { ClientId } from '../../../core/ids.ts'
-import type { Clock } from '../../../core/ports/clock.ts'
-import type { Logger } from '../../../core/ports/logger.ts'
+import type { ClockAndLogger } from '../../../core/ports/base-ports.ts'
 import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
 import { CommitWaiters } from './commit-waiters.ts'
 import type { DeliveryQueue } from './delivery-queue.ts'
@@ -19,13 +18,11 @@ interface Owner {
   pump(): void
 }
 
-interface QueueReaderComponents {
+interface QueueReaderComponents extends ClockAndLogger {
   readonly journal: Pick<
     SessionJournal,
     'appended' | 'committed' | 'onCommitted' | 'readQueue' | 'recoverQueued' | 'dequeue'
   >
-  readonly clock: Clock
-  readonly logger: Logger
 }
 
 export class QueueReader {

@@ -9,8 +9,8 @@
  * Invariant: each hold on a publisher is released exactly once.
  */
 import type { ClientEvents } from '../../../core/ports/operator/client-events.ts'
-import type { Clock, Timer } from '../../../core/ports/clock.ts'
-import type { Logger } from '../../../core/ports/logger.ts'
+import type { ClockAndLogger } from '../../../core/ports/base-ports.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
 import type {
   BackPressure,
   HeldPublisher,
@@ -57,9 +57,7 @@ interface Backlog {
   dropped: number
 }
 
-interface SlowSubscribersComponents {
-  readonly clock: Clock
-  readonly logger: Logger
+interface SlowSubscribersComponents extends ClockAndLogger {
   readonly events?: ClientEvents | undefined
 }
 

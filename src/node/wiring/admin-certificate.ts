@@ -1,6 +1,5 @@
 import type { Server } from 'node:tls'
-import type { Clock } from '../../../core/ports/clock.ts'
-import type { Logger } from '../../../core/ports/logger.ts'
+import type { ClockAndLogger } from '../../../core/ports/base-ports.ts'
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import { certificateExpiryMs, readTlsFiles, type LoadedTls } from '../../listeners/tls-files.ts'
@@ -20,10 +19,7 @@ export class AdminCertificate {
   #server: Server | undefined
 
   /** Rejects with TLS_FILES_UNUSABLE. */
-  static async load(
-    { admin }: NodeConfig,
-    ports: { readonly clock: Clock; readonly logger: Logger },
-  ): Promise<AdminCertificate> {
+  static async load({ admin }: NodeConfig, ports: ClockAndLogger): Promise<AdminCertificate> {
     const { certFile, keyFile } = admin.tls
     const read = async (): Promise<LoadedTls | undefined> =>
       certFile === undefined

@@ -1,17 +1,14 @@
 import { pause } from '../../../core/backoff.ts'
 import { errorMessage } from '../../../core/errors.ts'
 import type { NodeId } from '../../../core/ids.ts'
-import type { Clock } from '../../../core/ports/clock.ts'
-import type { Logger } from '../../../core/ports/logger.ts'
+import type { ClockAndLogger } from '../../../core/ports/base-ports.ts'
 import type { Member } from '../../../core/ports/membership.ts'
 import type { ReplicaArchive } from '../../../core/ports/replication/replica-stores.ts'
 import type { HostedReplica } from '../../../core/ports/replication/store-replication.ts'
 import { holdsLostWrites, isAhead, type StorePosition } from '../../../core/store-position.ts'
 
-interface NewerReplicasContext {
+interface NewerReplicasContext extends ClockAndLogger {
   readonly archive: ReplicaArchive
-  readonly clock: Clock
-  readonly logger: Logger
   held(): readonly HostedReplica[]
 }
 

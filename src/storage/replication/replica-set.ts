@@ -1,8 +1,8 @@
 import type { NodeId } from '../../../core/ids.ts'
-import type { Clock, Timer } from '../../../core/ports/clock.ts'
+import type { ClockAndLogger } from '../../../core/ports/base-ports.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
 import type { InSyncRecord, NamedReplica } from '../../../core/ports/replication/in-sync-record.ts'
 import type { LoadShedding } from '../../../core/ports/load-shedding.ts'
-import type { Logger } from '../../../core/ports/logger.ts'
 import type { PeerTransport } from '../../../core/ports/peer-transport.ts'
 import { PAUSE_MS_MIN } from '../../../core/pause-detector.ts'
 import type { StorePosition } from '../../../core/store-position.ts'
@@ -11,12 +11,10 @@ import { ReplicaFeed, type EncodedGroup } from './replica-feed.ts'
 import { type ReplicaState, encodeBeat, encodeOperations } from './replication-frames.ts'
 import type { OwnerIntegrity } from '../integrity/owner-integrity.ts'
 
-export interface ReplicaSetContext {
+export interface ReplicaSetContext extends ClockAndLogger {
   readonly store: ReplicatedStore
   readonly integrity: OwnerIntegrity
   readonly transport: PeerTransport
-  readonly clock: Clock
-  readonly logger: Logger
   readonly shedding?: Pick<LoadShedding, 'backgroundTurn'> | undefined
   readonly replicaRecord: InSyncRecord
   /** This node's persistent monotonic time, which heartbeats carry to the replica hosts. */
