@@ -44,7 +44,7 @@ export class ClusterClock implements Clock {
   readonly system: Clock
   readonly timeline: Timeline
   readonly coalescing?: InputCoalescing
-  #confirmed: ConfirmedTime | undefined
+  confirmed: ConfirmedTime | undefined
   #disputed: MachineReading | undefined
 
   constructor(system: Clock) {
@@ -59,8 +59,8 @@ export class ClusterClock implements Clock {
 
   wallNow(): number {
     const systemMs = this.system.wallNow()
-    if (this.#confirmed === undefined) return systemMs
-    const confirmedMs = this.timeline.now() + this.#confirmed.leadMs
+    if (this.confirmed === undefined) return systemMs
+    const confirmedMs = this.timeline.now() + this.confirmed.leadMs
     return Math.abs(systemMs - confirmedMs) > CLOCK_TOLERANCE_MS ? confirmedMs : systemMs
   }
 
@@ -84,10 +84,6 @@ export class ClusterClock implements Clock {
     return this.system.wallNow() - this.timeline.now()
   }
 
-  get confirmed(): ConfirmedTime | undefined {
-    return this.#confirmed
-  }
-
   /** Undefined if the system clock is not known to be wrong. */
   get skew(): ClockSkew | undefined {
     if (this.#disputed !== undefined)
@@ -99,7 +95,7 @@ export class ClusterClock implements Clock {
   /** Derives the cluster time from one reading of each other machine. `reported` is the confirmed time of a peer. */
   update(readings: readonly MachineReading[], reported?: ConfirmedTime): void {
     const nowMs = this.timeline.now()
-    const known = [this.#confirmed, reported].find(time => time && nowMs - time.atMs < HOLDOVER_MS)
+    const known = [this.confirmed, reported].find(time => time && nowMs - time.atMs < HOLDOVER_MS)
     // A delayed reply could side with a wrong clock, so it has no vote while it is consistent with the known time.
     const isInconclusive = (reading: ClockReading): boolean =>
       known !== undefined &&
@@ -108,7 +104,7 @@ export class ClusterClock implements Clock {
     const others = readings.filter(reading => !isInconclusive(reading))
     const own = { leadMs: this.systemLeadMs, errorMs: 0 }
     const reference = referenceOf(own, others, known?.leadMs, this.timeline.savedClockAheadMs)
-    this.#confirmed = reference === undefined ? known : { leadMs: Math.round(reference.leadMs), atMs: nowMs }
+    this.confirmed = reference === undefined ? known : { leadMs: Math.round(reference.leadMs), atMs: nowMs }
     // Two clocks that drift apart each stay close to the time that their own machine confirmed last.
     const isUndecided =
       reference === undefined || (reference === own && others.length === 1 && others[0]!.trustsItself)
@@ -116,8 +112,8 @@ export class ClusterClock implements Clock {
   }
 
   get #systemAheadMs(): number | undefined {
-    if (this.#confirmed === undefined) return undefined
-    const aheadMs = this.systemLeadMs - this.#confirmed.leadMs
+    if (this.confirmed === undefined) return undefined
+    const aheadMs = this.systemLeadMs - this.confirmed.leadMs
     return Math.abs(aheadMs) > CLOCK_TOLERANCE_MS ? aheadMs : 0
   }
 }

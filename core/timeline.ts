@@ -30,7 +30,8 @@ export class Timeline {
   #suspendedMs: number
   /** Wall clock minus monotonic clock at the last check for a suspend. */
   #wallLeadMs: number
-  #downtimeMs = 0
+  /** Downtime before this incarnation in ms, according to the wall clock; 0 if unknown. */
+  downtimeMs = 0
   #memory: TimelineMemory | undefined
   /** Lower bound for saved wall times: the one saved before the restart. An earlier reading means an unset clock. */
   #wallMinMs = -Infinity
@@ -59,11 +60,6 @@ export class Timeline {
     return Math.floor(nowMs) + this.#offsetMs
   }
 
-  /** Downtime before this incarnation in ms, according to the wall clock; 0 if unknown. */
-  get downtimeMs(): number {
-    return this.#downtimeMs
-  }
-
   /** Estimates the cluster time at which the previous incarnation last saved its time. */
   get stoppedAtWallMs(): number {
     return this.#stopped.clusterMs ?? this.wallAt(this.#stopped.atMs)
@@ -78,14 +74,14 @@ export class Timeline {
   async resume(memory: TimelineMemory): Promise<void> {
     const mark = await memory.load()
     if (mark !== undefined) {
-      this.#downtimeMs = Math.max(0, this.#clock.wallNow() - mark.wallMs)
-      this.#moveTo(mark.atMs + Math.min(this.#downtimeMs, WALL_CLOCK_GAP_MS_MAX))
+      this.downtimeMs = Math.max(0, this.#clock.wallNow() - mark.wallMs)
+      this.#moveTo(mark.atMs + Math.min(this.downtimeMs, WALL_CLOCK_GAP_MS_MAX))
       this.#wallMinMs = mark.wallMs
       if (mark.clusterMs !== undefined) this.#savedAheadMs = mark.wallMs - mark.clusterMs
       const [nowMs, wallMs] = [this.now(), this.#clock.wallNow()]
       this.#stopped = {
         // If the saved wall clock was ahead, the downtime is unknown, and the timeline itself is the better estimate of the wall clock.
-        atMs: nowMs - (mark.wallMs > wallMs ? Math.max(0, wallMs - nowMs) : this.#downtimeMs),
+        atMs: nowMs - (mark.wallMs > wallMs ? Math.max(0, wallMs - nowMs) : this.downtimeMs),
         clusterMs: mark.clusterMs,
       }
     }

@@ -67,7 +67,7 @@ export class RemoteInterest {
   readonly #components: RemoteInterestComponents
   readonly #node: RemoteNodeInterest
   readonly #held = new HeldDeltas()
-  #isKnown = false
+  isKnown = false
   #sequence = 0
   /** Bloom filter generation of the latest repair, even an unfinished one; 0 before the first, or if it failed its checksums. */
   #generation = 0
@@ -117,10 +117,6 @@ export class RemoteInterest {
     if (!inheritsRoutes) this.#discardInherited()
   }
 
-  get isKnown(): boolean {
-    return this.#isKnown
-  }
-
   /** True if a digest or a buffered delta shows changes that the index lacks. */
   get isBehind(): boolean {
     return this.#isPulling || this.#sequence < this.#announcedSequence || !this.#held.isEmpty
@@ -129,12 +125,12 @@ export class RemoteInterest {
   get status(): RemoteInterestStatus {
     const { nodeId, incarnation } = this.peer
     const filters = this.#exactCount + this.#patternCount - this.#markers
-    return { nodeId, incarnation, sequence: this.#sequence, filters, known: this.#isKnown }
+    return { nodeId, incarnation, sequence: this.#sequence, filters, known: this.isKnown }
   }
 
   /** Counts and checksums of the peer's interest in the index; undefined while it is unknown or being pulled. */
   get state(): FeedState | undefined {
-    if (!this.#isKnown || this.#isPulling) return undefined
+    if (!this.isKnown || this.#isPulling) return undefined
     return {
       sequence: this.#sequence,
       generation: this.#generation,
@@ -166,7 +162,7 @@ export class RemoteInterest {
   }
 
   onLinkDown(): void {
-    if (this.#isKnown && this.#isPulling) this.#repair('its Bloom filter was rebuilt')
+    if (this.isKnown && this.#isPulling) this.#repair('its Bloom filter was rebuilt')
     this.#incoming = undefined // segments already written stay, so the next pull resumes the repair
     this.#isPulling = false
     this.#isAnswerStale = false
@@ -190,17 +186,17 @@ export class RemoteInterest {
   }
 
   onDelta(delta: InterestDelta, via?: DeltaPath): void {
-    if (this.#isKnown && delta.lastSequence <= this.#sequence) {
+    if (this.isKnown && delta.lastSequence <= this.#sequence) {
       if (via === 'link') this.#sendAppliedSoon() // the peer repeats a delta whose acknowledgement it lacks
       return
     }
-    if (this.#isKnown && !this.#isPulling && this.#follows(delta)) {
+    if (this.isKnown && !this.#isPulling && this.#follows(delta)) {
       this.#apply(delta, via === 'relay')
       if (!this.#held.isEmpty) this.#applyHeld()
       return
     }
     if (!this.#held.put(delta)) {
-      if (this.#isKnown) this.#repair('too many deltas are buffered after a gap')
+      if (this.isKnown) this.#repair('too many deltas are buffered after a gap')
       this.#held.put(delta)
     }
     if (this.#isPulling) this.#addToOldFilter(delta)
@@ -223,7 +219,7 @@ export class RemoteInterest {
     if (this.#hasPreviousFilter && this.#hasSizeOf(digest)) this.#generation = digest.generation
     if (this.#digestsToSkip > 0) this.#digestsToSkip--
     // A rebuilt Bloom filter is no loss. The old one stays in use until the repair begins.
-    else if (!this.#isKnown || (digest.generation !== this.#generation && !isBehindOnNewLink)) this.#pull()
+    else if (!this.isKnown || (digest.generation !== this.#generation && !isBehindOnNewLink)) this.#pull()
     else if (isAhead) this.#repair('the applied sequence is ahead of its digest')
     else if (this.#sequence < due) this.#repair('changes were lost')
     else if (this.#sequence === digest.sequence && !this.#agreesWith(digest)) this.#onChecksumMismatch()
@@ -248,7 +244,7 @@ export class RemoteInterest {
   #countDigest(digest: InterestSummary, due: number, isAhead: boolean): void {
     const { stats } = this.#components
     const isSame = this.#sequence === digest.sequence && digest.generation === this.#generation
-    if (!this.#isKnown) stats.digestsUnknown++
+    if (!this.isKnown) stats.digestsUnknown++
     else if (isAhead || (isSame && !this.#agreesWith(digest))) stats.digestsDiffered++
     else if (this.#sequence < due || digest.generation !== this.#generation) stats.digestsBehind++
     else stats.digestsAgreed++
@@ -274,7 +270,7 @@ export class RemoteInterest {
     if (repair.patternCount > limits.interestPatternsMax) return 'more patterns than the per-node limit'
     const isSameFilter = repair.generation === this.#generation
     if (isSameFilter && !this.#hasSizeOf(repair)) return 'a Bloom filter of the wrong size'
-    if (this.#isKnown) this.#repair('its Bloom filter was rebuilt')
+    if (this.isKnown) this.#repair('its Bloom filter was rebuilt')
     this.#incoming = { announced: repair, segments: 0, lastSegment: -1 }
     if (!isSameFilter) {
       this.#generation = repair.generation
@@ -367,7 +363,7 @@ export class RemoteInterest {
 
   /** Routes new subscriptions while a rebuilt Bloom filter is awaited. Hashes fit a filter of any size, and the repair replaces this one. */
   #addToOldFilter({ exact, patterns }: InterestDelta): void {
-    if (!this.#isKnown) return
+    if (!this.isKnown) return
     // The patterns must stay as the pull described them.
     if (patterns.some(({ members }) => members > 0)) return this.#repair('its Bloom filter was rebuilt')
     applyExactChanges(exact, { addExact: (low, high) => this.#node.addExact(low, high), removeExact() {} })
@@ -385,7 +381,7 @@ export class RemoteInterest {
   }
 
   #applyHeld(): void {
-    for (let delta = this.#held.first; delta !== undefined && this.#isKnown; delta = this.#held.first) {
+    for (let delta = this.#held.first; delta !== undefined && this.isKnown; delta = this.#held.first) {
       if (delta.lastSequence > this.#sequence) {
         if (!this.#follows(delta)) break
         this.#apply(delta)
@@ -398,11 +394,11 @@ export class RemoteInterest {
   }
 
   #awaitMissing(): void {
-    if (this.#gapTimer !== undefined || !this.#isKnown) return
+    if (this.#gapTimer !== undefined || !this.isKnown) return
     this.#components.stats.gaps++
     this.#gapTimer = steppedTimeout(this.#components.clock, GAP_WAIT_MS, () => {
       this.#gapTimer = undefined
-      if (this.#isKnown && !this.#isPulling && !this.#held.isEmpty) this.#repair('a delta is missing')
+      if (this.isKnown && !this.#isPulling && !this.#held.isEmpty) this.#repair('a delta is missing')
     })
   }
 
@@ -451,13 +447,13 @@ export class RemoteInterest {
     this.#isAppliedScheduled = true
     this.#components.whenToSendApplied(() => {
       this.#isAppliedScheduled = false
-      if (this.#isDisposed || !this.#isKnown || !this.#isAppliedPending) return
+      if (this.#isDisposed || !this.isKnown || !this.#isAppliedPending) return
       if (this.#components.sendApplied(this.#sequence, this.#mayRelayApplied)) this.#isAppliedPending = false
     }, isRelayed)
   }
 
   #setKnown(known: boolean): void {
-    this.#isKnown = known
+    this.isKnown = known
     this.#node.setKnown(known)
     this.#components.onKnownChanged()
   }

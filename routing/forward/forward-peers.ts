@@ -45,7 +45,8 @@ export class ForwardPeers {
   readonly #byId = new Map<NodeId, ForwardPeer>()
   /** Offline nodes, in the order in which they went offline. */
   readonly #offline = new Set<NodeId>()
-  #members: readonly NodeId[] = []
+  /** Live members, excluding this node. */
+  members: readonly NodeId[] = []
   #isRouting = true
   /** New queues continue after the sequences of the removed ones, because a restored store can let an ended incarnation resume. */
   #lastRemovedSequence = 0
@@ -59,11 +60,6 @@ export class ForwardPeers {
   /** A live view of all peers. */
   get byId(): ReadonlyMap<NodeId, ForwardPeer> {
     return this.#byId
-  }
-
-  /** Live members, excluding this node. */
-  get members(): readonly NodeId[] {
-    return this.#members
   }
 
   /** Offline nodes for which QoS ≥ 1 is spooled. Their interest must stay in the remote index. */
@@ -109,7 +105,7 @@ export class ForwardPeers {
   /** Replaces the members. A departed one is marked offline, or forgotten if it left holding no sessions and its queue is all in memory. */
   setMembers(members: readonly PeerAddress[]): void {
     const now = new Set(members.map(({ nodeId }) => nodeId))
-    this.#members = [...now]
+    this.members = [...now]
     for (const peer of this.#byId.values()) {
       if (peer.presence === 'member' && !now.has(peer.nodeId)) this.#onGone(peer)
     }

@@ -64,9 +64,11 @@ export class PeerQueue {
   #held: Held[] = []
   /** The newest records of a nearly drained outbox. Reads alone would never catch up, because under load some are always uncommitted. */
   readonly #newest: GatedRecord[] = []
-  #isDurable: boolean
+  /** True while all publications go through the outbox. */
+  isDurable: boolean
   #isOffline = false
-  #isFull = false
+  /** True if publishers should wait. To avoid flapping, it stays true until the queue is under half full or the peer is offline. */
+  isFull = false
   #isReading = false
   #isStopped = false
   /** Arrival time of the latest ACCEPT or RESUME. `abandon` clears it, so that the entries it releases record no latency. */
@@ -82,7 +84,7 @@ export class PeerQueue {
     this.#components = components
     this.outbox = this.#outbox = outbox
     this.#onRefilled = onRefilled
-    this.#isDurable = outbox.count > 0
+    this.isDurable = outbox.count > 0
   }
 
   /** Unaccepted publications, in memory or on disk. */
@@ -100,16 +102,6 @@ export class PeerQueue {
     return this.count === 0 || this.#added - this.count >= end
   }
 
-  /** True while all publications go through the outbox. */
-  get isDurable(): boolean {
-    return this.#isDurable
-  }
-
-  /** True if publishers should wait. To avoid flapping, it stays true until the queue is under half full or the peer is offline. */
-  get isFull(): boolean {
-    return this.#isFull
-  }
-
   /**
    * Queues a publication, or drops it if the peer is offline and its outbox is full. `attempt` counts earlier dispatches; `publisher` is the
    * client whose message order must be kept.
@@ -121,7 +113,7 @@ export class PeerQueue {
     attempt: number,
     publisher: ClientId,
   ): void {
-    if (!this.#isDurable) {
+    if (!this.isDurable) {
       this.#outgoing.add(frame, expiresAtMs, acceptance, this.#components.clock.now(), attempt, publisher)
     } else if (this.#held.length === 0 && this.#outgoing.firstUnstored === undefined && this.#fits(frame)) {
       this.#store({ frame, expiresAtMs, acceptance, publisher })
@@ -140,7 +132,7 @@ export class PeerQueue {
   accept(sequence: number): boolean {
     this.#acceptedAtMs = this.#components.clock.now()
     if (!this.#outgoing.accept(sequence)) return false
-    if (this.#isDurable) {
+    if (this.isDurable) {
       this.#storeWaiting()
       this.#leaveDurable()
     }
@@ -150,15 +142,15 @@ export class PeerQueue {
 
   /** Time until the oldest publication exceeds `acceptTimeoutMs`. Undefined if the queue is empty or in durable mode. */
   get msUntilLagging(): number | undefined {
-    const oldest = this.#isDurable ? undefined : this.#outgoing.first
+    const oldest = this.isDurable ? undefined : this.#outgoing.first
     if (oldest === undefined) return undefined
     return Math.max(0, this.#components.limits.acceptTimeoutMs - this.#ageOf(oldest))
   }
 
   /** Switches to durable mode until the peer accepts in time again. */
   makeDurable(): void {
-    if (this.#isDurable) return
-    this.#isDurable = true
+    if (this.isDurable) return
+    this.isDurable = true
     this.#storeWaiting()
     this.#updateFull()
   }
@@ -209,7 +201,7 @@ export class PeerQueue {
       this.#leaveDurable()
       return
     }
-    this.#isDurable = true
+    this.isDurable = true
     this.#storeWaiting()
     const held = this.#held
     this.#held = []
@@ -244,7 +236,7 @@ export class PeerQueue {
 
   /** True while `onCommitted` must be called. */
   get needsCommits(): boolean {
-    return this.#isDurable || this.#outbox.hasUncommitted
+    return this.isDurable || this.#outbox.hasUncommitted
   }
 
   onCommitted(upTo: number): void {
@@ -291,7 +283,7 @@ export class PeerQueue {
   }
 
   #useFreedSpace(): void {
-    if (this.#isDurable && !this.#isStopped) this.#storeWaiting()
+    if (this.isDurable && !this.#isStopped) this.#storeWaiting()
     this.#updateFull()
     this.#onRefilled()
   }
@@ -374,7 +366,7 @@ export class PeerQueue {
       handover.whenSettled(() => {
         this.#outbox.remove(position, frame.length, publisher)
         // No further ACCEPT may come to release the publishers. The call is deferred, because the handover can end during `accept`.
-        if (this.#isFull) this.#components.clock.schedule(0, () => this.#isStopped || this.#useFreedSpace())
+        if (this.isFull) this.#components.clock.schedule(0, () => this.#isStopped || this.#useFreedSpace())
         this.#leaveDurable()
         this.#updateFull()
       })
@@ -391,7 +383,7 @@ export class PeerQueue {
     if (this.#isOffline || this.#outbox.unreadCount > 0 || this.#held.length > 0) return
     const oldest = this.#outgoing.first
     const isInTime = oldest === undefined || this.#ageOf(oldest) * 2 < this.#components.limits.acceptTimeoutMs
-    if (isInTime) this.#isDurable = false
+    if (isInTime) this.isDurable = false
   }
 
   #ageOf({ atMs }: OutgoingForward): number {
@@ -400,15 +392,15 @@ export class PeerQueue {
 
   #updateFull(): void {
     if (this.#isOffline) {
-      this.#isFull = false
+      this.isFull = false
       return
     }
     const { outboxMessagesMax, outboxBytesMax } = this.#components.limits
-    const { count, byteCount: bytes } = this.#isDurable ? this.#outbox : this.#outgoing
-    const countMax = this.#isDurable ? outboxMessagesMax : limits.forwardUnacceptedMax
-    const bytesMax = this.#isDurable ? outboxBytesMax : limits.peerQueueBytesMax
+    const { count, byteCount: bytes } = this.isDurable ? this.#outbox : this.#outgoing
+    const countMax = this.isDurable ? outboxMessagesMax : limits.forwardUnacceptedMax
+    const bytesMax = this.isDurable ? outboxBytesMax : limits.peerQueueBytesMax
     const isOver = count >= countMax || bytes >= bytesMax || this.#held.length > 0
-    this.#isFull = isOver || (this.#isFull && (count * 2 >= countMax || bytes * 2 >= bytesMax))
+    this.isFull = isOver || (this.isFull && (count * 2 >= countMax || bytes * 2 >= bytesMax))
   }
 }
 

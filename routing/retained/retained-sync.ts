@@ -71,7 +71,8 @@ export class RetainedSync {
   /** By incarnation, the wall clock time in its latest digest. A member was certainly alive then. */
   readonly lastDigestMs = new Map<number, number>()
   #isServing = false
-  #wasSynchronized = false
+  /** True once this node has had all retained messages, which can be some time before it serves. Its coverage grows from then on. */
+  wasSynchronized = false
   /** Wall clock time at which a link last went down. */
   #linkLostMs = 0
   readonly #replica: RetainedReplica
@@ -136,13 +137,8 @@ export class RetainedSync {
 
   /** Call when this node begins to serve. Its coverage must begin before the first message, or a later deletion could be undone. */
   serve(): void {
-    this.#isServing = this.#wasSynchronized = true
+    this.#isServing = this.wasSynchronized = true
     this.#replica.coverage.current()
-  }
-
-  /** True once this node has had all retained messages, which can be some time before it serves. Its coverage grows from then on. */
-  get wasSynchronized(): boolean {
-    return this.#wasSynchronized
   }
 
   stop(): void {
@@ -457,13 +453,13 @@ export class RetainedSync {
       .filter(({ member }) => member.state !== 'joining')
       .map(({ member, isLinkUp }) => (isLinkUp ? this.#links.get(member.nodeId)?.sinceMs : undefined))
     if (!linkedMs.every(sinceMs => sinceMs !== undefined)) return
-    this.#wasSynchronized = true
+    this.wasSynchronized = true
     const fromMs = linkedMs.length === 0 ? this.#clock.wallNow() : Math.max(this.#linkLostMs, ...linkedMs)
     this.#replica.coverage.beginAt(fromMs)
   }
 
   #changed(): void {
-    if (!this.#wasSynchronized && this.isSynchronized) this.#beginCoverage()
+    if (!this.wasSynchronized && this.isSynchronized) this.#beginCoverage()
     for (const listener of this.#listeners) listener()
   }
 }

@@ -59,25 +59,21 @@ export async function originOf(
 export class ConfigReload {
   readonly #origin: ConfigOrigin
   readonly #target: ReloadTarget
-  #last: NodeConfig
+  /** The configuration as last read. Only its reloadable keys are in effect. */
+  last: NodeConfig
 
   constructor(origin: ConfigOrigin, target: ReloadTarget) {
     this.#origin = origin
     this.#target = target
-    this.#last = origin.config
+    this.last = origin.config
     if (origin.reloaded !== undefined) this.#apply(origin.reloaded)
-  }
-
-  /** The configuration as last read. Only its reloadable keys are in effect. */
-  get last(): NodeConfig {
-    return this.#last
   }
 
   /** Reads the configuration, and returns a function that puts it into effect. Throws like `loadConfig`. */
   async reload(): Promise<() => ConfigChanges> {
     const { sources } = this.#origin
     const { config, origins } = await loadConfig(sources)
-    if (hasAdminToken(this.#last) && !hasAdminToken(config)) throw invalidConfig([LAST_TOKEN_REMOVED])
+    if (hasAdminToken(this.last) && !hasAdminToken(config)) throw invalidConfig([LAST_TOKEN_REMOVED])
     const overridden = (await overriddenKeys(sources.file, config, ADMIN_AUTH_KEYS)).map(
       path =>
         `${path} in the file has no effect, because the ${origins.get(path)} overrides it; restart the node without that`,
@@ -99,8 +95,8 @@ export class ConfigReload {
 
   /** Returns the keys that have changed. */
   #apply(config: NodeConfig): string[] {
-    const applied = changedKeys(this.#last, config).filter(isReloadable)
-    this.#last = config
+    const applied = changedKeys(this.last, config).filter(isReloadable)
+    this.last = config
     if (applied.some(path => path.startsWith('limits.'))) this.#target.setLimits(config.limits)
     if (applied.includes('log.level')) this.#target.setLogLevel(config.log.level)
     if (applied.some(path => ADMIN_AUTH_KEYS.includes(path))) this.#target.setAdminTokens(config.admin)

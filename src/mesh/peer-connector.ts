@@ -62,7 +62,7 @@ export class PeerConnector {
   readonly #context: PeerConnectorContext
   readonly #isOpener: boolean
   readonly #linkListener: PeerLinkListener
-  #link: PeerLink | undefined
+  link: PeerLink | undefined
   #attempt: Attempt | undefined
   #retry: Timer | undefined
   #failures = 0
@@ -86,21 +86,17 @@ export class PeerConnector {
     else this.#awaitDial()
   }
 
-  get link(): PeerLink | undefined {
-    return this.#link
-  }
-
   /** Closes the link and stops retrying. */
   stop(reason: string): void {
     this.#stopped = true
     this.#retry?.cancel()
     this.#endAttempt()
-    this.#link?.close(reason)
+    this.link?.close(reason)
   }
 
   /** Called when a connection to the peer opens, whichever end dialled. The node with the lower id then opens the link. */
   connected(isInbound: boolean): void {
-    if (!this.#isOpener || this.#stopped || this.#link !== undefined) return
+    if (!this.#isOpener || this.#stopped || this.link !== undefined) return
     // This end's dial may hang on a firewall until it times out; the peer's connection is usable now.
     if (isInbound) this.#endAttempt()
     if (this.#attempt === undefined) this.#open()
@@ -112,7 +108,7 @@ export class PeerConnector {
     if (fault !== undefined) return fault
     if (this.#isOpener)
       return permanentFault(`${this.peer.nodeId} opened a link, but this node is the opener`)
-    const link = this.#link?.id === hello.linkId ? this.#link : this.#replaceLink(hello.linkId)
+    const link = this.link?.id === hello.linkId ? this.link : this.#replaceLink(hello.linkId)
     link.features = hello.features
     link.add(channel, stream)
     return undefined
@@ -162,7 +158,7 @@ export class PeerConnector {
 
   #replaceLink(id: string, openOptional?: () => void): PeerLink {
     const { self, cluster, clock } = this.#context
-    const old = this.#link
+    const old = this.link
     const link = new PeerLink({
       id,
       peer: this.peer,
@@ -179,7 +175,7 @@ export class PeerConnector {
       listener: this.#linkListener,
       ...(openOptional === undefined ? {} : { openOptional }),
     })
-    this.#link = link
+    this.link = link
     old?.close('the peer opened a new link')
     steppedTimeout(clock, this.#timeoutMs, () => {
       if (!link.isUp) link.close('the handshake timed out')
@@ -215,9 +211,9 @@ export class PeerConnector {
   }
 
   #onDown(link: PeerLink, reason: string, wasUp: boolean): void {
-    const isCurrent = link === this.#link
+    const isCurrent = link === this.link
     if (isCurrent) {
-      this.#link = undefined
+      this.link = undefined
       this.#context.route.dropConnections(this.peer.peerId)
     }
     if (wasUp) {
@@ -267,7 +263,7 @@ export class PeerConnector {
     const { clock, route, stats } = this.#context
     this.#retry?.cancel()
     this.#retry = clock.schedule(dialDelayMs(this.#context), () => {
-      if (this.#link !== undefined) return
+      if (this.link !== undefined) return
       this.#awaitDial()
       if (route.isConnected(this.peer.peerId) || this.#attempt !== undefined) return
       const attempt: Attempt = {

@@ -77,7 +77,7 @@ export class ResourceMonitor implements Capacity {
   #isDiskFull = false
   #isDiskTight = false
   #isDiskCritical = false
-  #isDiskDepleted = false
+  isDiskDepleted = false
   #isDiskSpent = false
   /** The free space at the start of the current disk shortage. */
   #reserveBytes = 0
@@ -116,11 +116,7 @@ export class ResourceMonitor implements Capacity {
   }
 
   get isDepleted(): boolean {
-    return this.#isHeapDepleted || this.#isDiskDepleted
-  }
-
-  get isDiskDepleted(): boolean {
-    return this.#isDiskDepleted
+    return this.#isHeapDepleted || this.isDiskDepleted
   }
 
   get isReserveSpent(): boolean {
@@ -233,7 +229,7 @@ export class ResourceMonitor implements Capacity {
     const floorBytes = Math.min(DISK_CRITICAL_BYTES, bytesMin / 2)
     const isBelow = (share: number): boolean => freeBytes < Math.max(floorBytes, this.#reserveBytes * share)
     this.#isDiskCritical = isBelow(DISK_CRITICAL)
-    this.#isDiskDepleted = isBelow(this.#isDiskDepleted ? DISK_CRITICAL : DISK_DEPLETED)
+    this.isDiskDepleted = isBelow(this.isDiskDepleted ? DISK_CRITICAL : DISK_DEPLETED)
     this.#isDiskSpent = freeBytes < DISK_SPENT * Math.max(floorBytes, this.#reserveBytes * DISK_DEPLETED)
     if (this.#isDiskFull !== wasFull) this.#logChange()
   }

@@ -13,17 +13,13 @@ export class SubscriptionRows {
   /** The subscriptions as a list, whichever layout the store has; only their filters if they do not fit in one; or a source of them. */
   #content: string | Set<string> | FilterSource
   #size: number
-  #isList: boolean
+  /** True if the store has a list row for the session. */
+  isList: boolean
 
   constructor(content: string | FilterSource = '', size = 0, isList = false) {
     this.#content = content
     this.#size = size
-    this.#isList = isList
-  }
-
-  /** True if the store has a list row for the session. */
-  get isList(): boolean {
-    return this.#isList
+    this.isList = isList
   }
 
   /** Adds or replaces the subscription with this filter, or removes it if `subscription` is undefined. */
@@ -48,12 +44,12 @@ export class SubscriptionRows {
     if (this.#size > 0) return subscriptions.flatMap(added => this.change(prefix, added.filter, added))
     const distinct = [...new Map(subscriptions.map(added => [added.filter, added])).values()]
     const batch = this.#rewrite(prefix, [], distinct)
-    return this.#isList ? batch : distinct.map(added => putRow(prefix, added))
+    return this.isList ? batch : distinct.map(added => putRow(prefix, added))
   }
 
   /** False if the subscriptions are a list already, or are known not to fit in one. */
   get isConvertible(): boolean {
-    return !this.#isList && this.#size > 0 && this.#size <= LIST_ENTRIES_MAX
+    return !this.isList && this.#size > 0 && this.#size <= LIST_ENTRIES_MAX
   }
 
   convert(prefix: string): StoreOperation[] {
@@ -66,7 +62,7 @@ export class SubscriptionRows {
   }
 
   deletes(prefix: string): StoreOperation[] {
-    if (this.#isList) return [{ type: 'del', key: subscriptionListKey(prefix) }]
+    if (this.isList) return [{ type: 'del', key: subscriptionListKey(prefix) }]
     const content = this.#content
     const filters = content instanceof Set ? [...content] : recordsOf(content).map(({ filter }) => filter)
     return filters.map(filter => deleteRow(prefix, filter))
@@ -95,12 +91,12 @@ export class SubscriptionRows {
   ): StoreOperation[] {
     const list = this.#remember(after)
     const key = subscriptionListKey(prefix)
-    const wasList = this.#isList
+    const wasList = this.isList
     if (list === undefined || list === '') {
-      this.#isList = false
+      this.isList = false
       return wasList ? [{ type: 'del', key }, ...after.map(subscription => putRow(prefix, subscription))] : []
     }
-    this.#isList = true
+    this.isList = true
     const put = { type: 'put', key, value: encodeSubscriptionList(key, list) } as const
     return wasList ? [put] : [...before.map(({ filter }) => deleteRow(prefix, filter)), put]
   }

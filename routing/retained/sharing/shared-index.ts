@@ -62,7 +62,7 @@ export class SharedIndex implements RetainedSharing {
   readonly #clockSteps: ClockSteps
   readonly #queries: TopicQueries
   readonly #listeners: (() => void)[] = []
-  #role: RetainedRole | undefined
+  role: RetainedRole | undefined
   #roles: MemberRoles
   /** Exists while this member has a role, and until the cursors from that time have ended. */
   #reader: IndexReader | undefined
@@ -79,7 +79,7 @@ export class SharedIndex implements RetainedSharing {
       ...components,
       links: new RetainedLinks(components.transport),
       barrier: new ForwardBarrier(components),
-      role: () => this.#role,
+      role: () => this.role,
     }
     this.#options = options
     this.#roles = new MemberRoles(options.nodeId, [])
@@ -97,18 +97,14 @@ export class SharedIndex implements RetainedSharing {
     })
   }
 
-  get role(): RetainedRole | undefined {
-    return this.#role
-  }
-
   get hasCompleteIndex(): boolean {
-    return this.#role === undefined || this.#role === 'leaving'
+    return this.role === undefined || this.role === 'leaving'
   }
 
   /** True if this member can serve retained messages, and the cluster has those from its earlier incarnations. */
   get isSynchronized(): boolean {
     if (this.hasCompleteIndex) return this.#context.sync.isSynchronized
-    return this.usage !== undefined && (this.#role === 'loading' || this.#handover.hasCompletedRound)
+    return this.usage !== undefined && (this.role === 'loading' || this.#handover.hasCompletedRound)
   }
 
   get usage(): RetainedUsage | undefined {
@@ -120,7 +116,7 @@ export class SharedIndex implements RetainedSharing {
   }
 
   get hasSpace(): boolean | undefined {
-    if (this.#role !== 'reader' || this.#roles.sources.length === 0) return undefined
+    if (this.role !== 'reader' || this.#roles.sources.length === 0) return undefined
     return this.#roles.sources.some(({ health }) => health === undefined)
   }
 
@@ -134,7 +130,7 @@ export class SharedIndex implements RetainedSharing {
     const { coverage } = this.#context.replica
     if (!coverage.isOfReader) return
     if (this.#options.worker === 'first') return coverage.reset(false)
-    this.#role = 'reader'
+    this.role = 'reader'
     this.#reader = new IndexReader(this.#context)
   }
 
@@ -165,18 +161,18 @@ export class SharedIndex implements RetainedSharing {
     if (!this.#isRunning || !(mayHaveRole || this.#roles.isShared)) return
     this.#timer ??= this.#context.clock.repeat(SHARING_TICK_MS, () => this.#tick())
     if (!mayHaveRole) return
-    if (this.#roles.self?.retainedRole === this.#role)
+    if (this.#roles.self?.retainedRole === this.role)
       this.#announcedAtMs = Math.min(this.#announcedAtMs, this.#context.clock.now())
     const obstacle = this.#policy.obstacle(this.#reader?.usage)
     const role = this.#nextRole(obstacle === undefined)
-    if (role !== this.#role) this.#changeRole(role, obstacle)
+    if (role !== this.role) this.#changeRole(role, obstacle)
     this.#reader?.chooseSource(this.#roles)
-    this.#handover.update(this.#role === 'reader' ? this.#reader?.source : undefined)
+    this.#handover.update(this.role === 'reader' ? this.#reader?.source : undefined)
   }
 
   #nextRole(mayShare: boolean): RetainedRole | undefined {
     const { sources, ownSource } = this.#roles
-    switch (this.#role) {
+    switch (this.role) {
       case undefined:
         return mayShare && this.#options.worker === 'additional'
           ? this.#policy.firstRole(this.#roles)
@@ -210,7 +206,7 @@ export class SharedIndex implements RetainedSharing {
     const source = this.#reader?.source
     if (role === 'reader' && source !== undefined)
       this.#handover.agreed(source, sync.agreedUntilMs(source.nodeId))
-    this.#role = role
+    this.role = role
     this.#announcedAtMs = Infinity
     this.#reader ??= new IndexReader(this.#context)
     // The coverage is erased before any entry, or peers would take the missing messages for deleted ones.
@@ -226,13 +222,13 @@ export class SharedIndex implements RetainedSharing {
   }
 
   #updateSyncPartners(): void {
-    const partners = this.#options.worker === 'promoted' ? [] : this.#roles.syncPartners(this.#role)
+    const partners = this.#options.worker === 'promoted' ? [] : this.#roles.syncPartners(this.role)
     this.#context.sync.setMembers(partners, this.#roles.peers)
   }
 
   #tick(): void {
     const { links, replica, barrier } = this.#context
-    if (this.#role === undefined && this.#reader?.isIdle === true && this.#settledForMs > 0) {
+    if (this.role === undefined && this.#reader?.isIdle === true && this.#settledForMs > 0) {
       this.#reader.stop()
       this.#reader = undefined
     }
@@ -274,7 +270,7 @@ export class SharedIndex implements RetainedSharing {
         return isValid
       }
       default:
-        return this.#role === undefined && this.source.handle(link, frame)
+        return this.role === undefined && this.source.handle(link, frame)
     }
   }
 
@@ -314,7 +310,7 @@ export class SharedIndex implements RetainedSharing {
   apply(entry: RetainedEntry): boolean {
     const { replica } = this.#context
     this.#reader?.routed(entry)
-    if (this.#role === 'reader') {
+    if (this.role === 'reader') {
       replica.hybridClock.observe(entry.stamp.time)
       return false
     }
@@ -362,7 +358,7 @@ export class SharedIndex implements RetainedSharing {
 
   #query(filter: string): Promise<readonly RetainedEntry[]> {
     const { sources, peers } = this.#roles
-    return this.#queries.ask(filter, this.#role === undefined ? peers : [...sources, ...peers])
+    return this.#queries.ask(filter, this.role === undefined ? peers : [...sources, ...peers])
   }
 
   storedUnrouted(entry: RetainedEntry): boolean {
@@ -373,7 +369,7 @@ export class SharedIndex implements RetainedSharing {
 
   beginReplay(subscription: LocalSubscription, listener: RemoteCursorListener): RemoteCursor | undefined {
     // Until the other members know the role, their confirmations say nothing about the first worker's index.
-    const isOwn = this.#role === undefined || (this.#role === 'leaving' && this.#settledForMs < 0)
+    const isOwn = this.role === undefined || (this.role === 'leaving' && this.#settledForMs < 0)
     if (isOwn) this.#ownReplays++
     return isOwn ? undefined : this.#reader?.open(subscription, listener)
   }

@@ -76,9 +76,9 @@ export class SendWindow {
   #waiting: Entry[] = []
   /** Not a `Set`, whose old tables would make the garbage collector promote every message (see inflight-table.ts). */
   #inFlight: Batch[] = []
-  #inFlightCount = 0
+  inFlightCount = 0
   #isPipelined = false
-  #size = 0
+  size = 0
   #bytes = 0
   #sequence = 0
 
@@ -89,17 +89,9 @@ export class SendWindow {
     this.#holdBackoff = new Backoff(ports.clock, ports.random, HOLD_MS_MIN, HOLD_MS_MAX)
   }
 
-  get size(): number {
-    return this.#size
-  }
-
-  get inFlightCount(): number {
-    return this.#inFlightCount
-  }
-
   /** The messages that wait because they, or earlier messages of their key or topic, have failed. */
   get heldCount(): number {
-    return this.#size - this.#waiting.length - this.#inFlightCount
+    return this.size - this.#waiting.length - this.inFlightCount
   }
 
   /** The time until a held message is due; Infinity if there is none, or if it waits for something else than time. */
@@ -107,7 +99,7 @@ export class SendWindow {
     if (this.heldCount === 0) return Infinity
     const nowMs = this.#ports.clock.now()
     const atMs = Math.min(this.#releaseAtMs, this.#isolation.nextRetry()?.atMs ?? Infinity)
-    return atMs > nowMs ? atMs - nowMs : this.#inFlightCount > 0 ? Infinity : HOLD_MS_MIN
+    return atMs > nowMs ? atMs - nowMs : this.inFlightCount > 0 ? Infinity : HOLD_MS_MIN
   }
 
   /**
@@ -118,7 +110,7 @@ export class SendWindow {
     const heldBytes = this.#refused.bytes + this.#unavailable.bytes
     if (this.#isolation.held.count >= BEHIND_SUSPECTS_MAX) return false
     if (heldBytes >= HELD_BYTES_MAX || this.#bytes - heldBytes >= BYTES_MAX) return false
-    return this.#waiting.length + this.#inFlightCount < Math.max(CAPACITY_MIN, inflightMax)
+    return this.#waiting.length + this.inFlightCount < Math.max(CAPACITY_MIN, inflightMax)
   }
 
   add(delivery: Delivery): void {
@@ -129,7 +121,7 @@ export class SendWindow {
       batchMax: Infinity,
       wasHeld: false,
     }
-    this.#size++
+    this.size++
     this.#bytes += entry.bytes
     // Holding the message at once leaves room for messages of other keys, which may be far back in the queue.
     if (this.#waiting.length > 0 || !this.#capture(entry)) this.#waiting.push(entry)
@@ -156,7 +148,7 @@ export class SendWindow {
       const entries = this.#takeWaiting(limits)
       if (entries.length > 0) return this.#start(entries, nowMs, false)
     }
-    if (retry === undefined || this.#inFlightCount > 0) return undefined
+    if (retry === undefined || this.inFlightCount > 0) return undefined
     const probe = due?.isFirst === true ? undefined : this.#isolation.takeProbe()
     const entry = (probe ?? due)?.entry
     if (entry === undefined) return undefined
@@ -178,7 +170,7 @@ export class SendWindow {
   finish(batch: Batch, result: SendResult): Reaction {
     const { entries } = batch
     this.#inFlight = this.#inFlight.filter(other => other !== batch)
-    this.#inFlightCount -= entries.length
+    this.inFlightCount -= entries.length
     const reaction: Reaction = { hasAccepted: false, failure: undefined, pause: 'none', mustReconnect: false }
     const isBisected = typeof result === 'object' && !isPerMessage(result) && result.outcome === 'reject'
     if (isBisected && entries.length > 1) {
@@ -211,7 +203,7 @@ export class SendWindow {
   rewind(): void {
     this.#requeue(this.#inFlight.flatMap(({ entries }) => entries))
     this.#inFlight = []
-    this.#inFlightCount = 0
+    this.inFlightCount = 0
   }
 
   /** Records a lost connection or a failed attempt to connect, after which the sender backs off. */
@@ -222,7 +214,7 @@ export class SendWindow {
 
   #takeWaiting(limits: SendLimits): Entry[] {
     const inflightMax = Math.min(limits.inflightMax, this.#limit.value, this.#isolation.allowance)
-    let countMax = Math.min(inflightMax - this.#inFlightCount, limits.batchMessagesMax)
+    let countMax = Math.min(inflightMax - this.inFlightCount, limits.batchMessagesMax)
     const entries: Entry[] = []
     let end = 0
     for (let bytes = 0; end < this.#waiting.length; end++) {
@@ -246,8 +238,8 @@ export class SendWindow {
   }
 
   #start(entries: readonly Entry[], sentAtMs: number, isIsolated: boolean, shortTimeoutMs?: number): Batch {
-    this.#inFlightCount += entries.length
-    const batch = { entries, sentAtMs, load: this.#inFlightCount, isIsolated, shortTimeoutMs }
+    this.inFlightCount += entries.length
+    const batch = { entries, sentAtMs, load: this.inFlightCount, isIsolated, shortTimeoutMs }
     this.#inFlight.push(batch)
     return batch
   }
@@ -296,7 +288,7 @@ export class SendWindow {
   #fail(batch: Batch, failed: readonly Entry[], failure: SendFailure, reaction: Reaction): void {
     const { outcome, isTimeout = false } = failure
     const nowMs = this.#ports.clock.now()
-    const alone = failed.length === 1 && this.#inFlightCount === 0 ? failed[0] : undefined
+    const alone = failed.length === 1 && this.inFlightCount === 0 ? failed[0] : undefined
     const throttledMs = this.#limit.throttledForMs(nowMs)
     const hasWaited = this.#limit.isTooLong(throttledMs)
     const isTooLarge = hasWaited && batch.load > 1 && (outcome === 'retry' || outcome === 'throttled')
@@ -326,7 +318,7 @@ export class SendWindow {
       if (this.#isPipelined || !this.#isolation.expectsPoison) reaction.pause = 'brief'
     } else {
       const isRecheck = batch.shortTimeoutMs !== undefined
-      const attempt = { isTimeout, isRecheck, isClosing: reaction.mustReconnect, unsettledCount: this.#size }
+      const attempt = { isTimeout, isRecheck, isClosing: reaction.mustReconnect, unsettledCount: this.size }
       const ruling = this.#isolation.failed(alone, attempt)
       if (ruling === 'poison') this.#reject(alone, failure)
       if (ruling === 'reopen') reaction.mustReconnect = true
@@ -347,7 +339,7 @@ export class SendWindow {
   }
 
   #forget(entry: Entry): void {
-    this.#size--
+    this.size--
     this.#bytes -= entry.bytes
   }
 

@@ -119,7 +119,8 @@ export class ClientConnection
   #inputEnd: InputEnd | undefined
   #hasReceived = false
   #mayAcknowledge: boolean | undefined
-  #isReading = true
+  /** False while the broker has paused processing, during which the keep-alive timeout does not apply. */
+  isReading = true
   /** QoS 0 messages that were dropped for this client. */
   droppedCount = 0
 
@@ -146,11 +147,6 @@ export class ClientConnection
 
   get late(): PublishOrigin['late'] {
     return this.detachedInput?.late
-  }
-
-  /** False while the broker has paused processing, during which the keep-alive timeout does not apply. */
-  get isReading(): boolean {
-    return this.#isReading
   }
 
   /** True if this is the session's current connection. */
@@ -195,7 +191,7 @@ export class ClientConnection
       this.hasCopied = false
       this.backlog.push(chunk)
     }
-    if (this.#isReading) return
+    if (this.isReading) return
     // A CONNECT stops waiting for admission once a PUBLISH follows it.
     if (this.state === 'new' && this.hasBufferedPublish) this.continueReading()
     else this.#readAhead()
@@ -246,8 +242,8 @@ export class ClientConnection
 
   continueReading(): void {
     if (this.state === 'closed') return this.detachedInput?.resume()
-    if (this.#isReading) return
-    this.#isReading = true
+    if (this.isReading) return
+    this.isReading = true
     this.lastReceivedAtMs = this.#now() // the pause does not count against the keep-alive
     if (this.backlog === undefined) this.stream.resume()
     this.#mayAcknowledge = undefined
@@ -266,7 +262,7 @@ export class ClientConnection
 
   override flush(): void {
     super.flush()
-    if (!this.#isReading) this.#readAhead()
+    if (!this.isReading) this.#readAhead()
   }
 
   /** Closes the connection for a fault, such as a protocol violation, reporting the reason if the protocol version allows. */
@@ -351,7 +347,7 @@ export class ClientConnection
   /** Closes a connection that was not established within the CONNECT timeout. */
   abandon(): void {
     if (this.state === 'claiming') this.abort('unavailable', 'timed out claiming the session')
-    else if (!this.#isReading) this.abort('unavailable', 'the CONNECT timed out waiting for admission')
+    else if (!this.isReading) this.abort('unavailable', 'the CONNECT timed out waiting for admission')
     else if (this.#hasReceived) this.abort('bad-packet', 'no complete CONNECT in time')
     else this.abort('silent', 'no CONNECT in time')
   }
@@ -410,7 +406,7 @@ export class ClientConnection
   }
 
   #drainBacklog(backlog: InputBacklog): void {
-    for (let byteCount = 0; this.#isReading && this.state !== 'closed';) {
+    for (let byteCount = 0; this.isReading && this.state !== 'closed';) {
       if (byteCount >= BACKLOG_BYTES_PER_TURN && !backlog.isFlushing) {
         this.#stopReading()
         this.services.clock.defer(() => this.continueReading())
@@ -462,7 +458,7 @@ export class ClientConnection
   #closeWhenDrained(end: InputEnd): void {
     if (this.state === 'closed') return
     const hasInput = (this.#framer?.incomplete.length ?? 0) > 0 || this.backlog?.isEmpty === false
-    if (!this.#isReading && hasInput && !this.#hasGivenUp()) return
+    if (!this.isReading && hasInput && !this.#hasGivenUp()) return
     if (end.isWritable && this.acknowledgements?.isEmpty === false) {
       end.deadline ??= this.services.clock.schedule(HALF_CLOSE_TIMEOUT_MS, () => {
         end.isWritable = false
@@ -489,7 +485,7 @@ export class ClientConnection
   }
 
   #stopReading(): void {
-    this.#isReading = false
+    this.isReading = false
     this.stream.pause()
   }
 }

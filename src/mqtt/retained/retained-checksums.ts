@@ -18,14 +18,10 @@ export class RetainedChecksums implements SettledChecksums {
   readonly #recent = new RecentChanges()
   readonly #checksums = new Uint32Array(RETAINED_BUCKETS)
   #total = 0
-  #count = 0
+  count = 0
 
   get checksum(): number {
     return this.#total
-  }
-
-  get count(): number {
-    return this.#count
   }
 
   checksumOf(bucket: number): number {
@@ -64,6 +60,6 @@ export class RetainedChecksums implements SettledChecksums {
     if (after !== undefined) this.#recent.changed(hash, before, after)
     this.#checksums[bucket] = (this.#checksums[bucket] ?? 0) + difference
     this.#total = (this.#total + difference) >>> 0
-    this.#count += (after ? 1 : 0) - (before ? 1 : 0)
+    this.count += (after ? 1 : 0) - (before ? 1 : 0)
   }
 }

@@ -52,7 +52,8 @@ export class HeldSessions implements SessionHolder {
   readonly #unconfirmedRequests = new Map<ClientId, { readonly sinceMs: number; hasConnected: boolean }>()
   /** Restored sessions whose stored record still says "connected". Until that is overwritten, every restart would restart their expiry. */
   readonly #unsavedDisconnects: Session[] = []
-  #isServing = false
+  /** False until the node has joined and synchronized with its peers. Until then CONNECTs wait, and so do its sessions' wills. */
+  isServing = false
   #isStopped = false
   queueCount = 0
   readonly tenantSessions = new TenantCounter()
@@ -168,13 +169,8 @@ export class HeldSessions implements SessionHolder {
     else this.queueCount += change
   }
 
-  /** False until the node has joined and synchronized with its peers. Until then CONNECTs wait, and so do its sessions' wills. */
-  get isServing(): boolean {
-    return this.#isServing
-  }
-
   serve(): void {
-    this.#isServing = true
+    this.isServing = true
     for (const session of this.#byId.values()) {
       if (session.departure === undefined) this.#wills.report(session, 'offline') // a departing session's will migrates too
     }
@@ -187,7 +183,7 @@ export class HeldSessions implements SessionHolder {
 
   /** True while the node is serving and not suspended. Otherwise it could not publish expired sessions' wills. */
   get mayExpire(): boolean {
-    return this.#isServing && !this.#isStopped && this.#services.ownership.mayAcknowledge()
+    return this.isServing && !this.#isStopped && this.#services.ownership.mayAcknowledge()
   }
 
   /** Ends the sessions that have expired. Call every second. */

@@ -42,16 +42,12 @@ export class OrphanedMessages {
   readonly #waiting = new Set<OrphanSet>()
   #isServing = false
   #isDue = false
-  #count = 0
+  /** Number of messages still to be redistributed. */
+  count = 0
 
   constructor(services: OrphanServices) {
     this.#services = services
     this.#commits = new CommitWaiters(services.journal, services.clock)
-  }
-
-  /** Number of messages still to be redistributed. */
-  get count(): number {
-    return this.#count
   }
 
   /** Deletes an ended session from the journal, except for its orphaned messages, which are queued for redistribution. */
@@ -98,7 +94,7 @@ export class OrphanedMessages {
     journal.atomically(() => {
       const orphanSet = { ...this.#store(session, taken.filter(isOrphaned)), nodes, onDone: resolve }
       for (const { position } of taken) session.forget(position)
-      this.#count += taken.length
+      this.count += taken.length
       this.#redistributePage(orphanSet, taken.length)
     })
     session.pump()
@@ -168,14 +164,14 @@ export class OrphanedMessages {
   }
 
   #enter(orphanSet: OrphanSet): void {
-    this.#count += orphanSet.messages.length
+    this.count += orphanSet.messages.length
     this.#waiting.add(orphanSet)
     this.wake()
   }
 
   #remove(id: OrphanSetId | undefined, messages: readonly OrphanedMessage[]): void {
     const positions = messages.map(({ position }) => position)
-    this.#count -= positions.length
+    this.count -= positions.length
     if (id !== undefined) this.#services.journal.dequeueOrphans(id, positions)
   }
 

@@ -53,8 +53,11 @@ export class SessionSubscriptions {
   /** The slot of the packed subscriptions in the routing index; -1 while they are not packed. */
   #slot = -1
   #packedCount = 0
-  /** See `addedAtMs`. Rounded to an integer, which V8 stores without a heap allocation for the first 24 days of uptime. */
-  #addedAtMs = -1
+  /**
+   * Monotonic time at which the last new subscription was added to the routing index; -1 if none was. Rounded up to an integer, which V8
+   * stores without a heap allocation for the first 24 days of uptime.
+   */
+  addedAtMs = -1
 
   constructor(session: Subscriber, services: SubscriptionServices) {
     this.#session = session
@@ -83,11 +86,6 @@ export class SessionSubscriptions {
       this.#slot = -1
     }
     return (this.#unpacked = byFilter)
-  }
-
-  /** Monotonic time at which the last new subscription was added to the routing index, rounded up; -1 if none was. */
-  get addedAtMs(): number {
-    return this.#addedAtMs
   }
 
   /** `filter` is the filter as subscribed, including any `$share/…` prefix. */
@@ -154,7 +152,7 @@ export class SessionSubscriptions {
   restore(records: readonly SubscriptionRecord[]): void {
     if (this.#canPack(records) && areDistinct(records)) {
       this.#pack(records.map(record => this.#localOf(record)))
-      this.#addedAtMs = Math.ceil(this.#services.clock.now())
+      this.addedAtMs = Math.ceil(this.#services.clock.now())
       return
     }
     for (const record of records) {
@@ -169,7 +167,7 @@ export class SessionSubscriptions {
     if (this.#session.isClient) this.#slot = index.adoptList(this.#session, list, interest)
     if (this.#slot === -1) return this.restore(parseList(list))
     this.#packedCount = listSize(list)
-    this.#addedAtMs = Math.ceil(clock.now())
+    this.addedAtMs = Math.ceil(clock.now())
   }
 
   /** Takes over the subscriptions that the index holds in `slot` for a cold session (see `ColdSessions`). */
@@ -177,7 +175,7 @@ export class SessionSubscriptions {
     this.#services.index.setSubscriber(slot, this.#session)
     this.#slot = slot
     this.#packedCount = count
-    this.#addedAtMs = addedAtMs
+    this.addedAtMs = addedAtMs
   }
 
   /** Adds or replaces a subscription. For a journaled session, the caller must await the commit before SUBACK. */
@@ -320,7 +318,7 @@ export class SessionSubscriptions {
       else this.#announceMembers(group, filter)
     }
     // The clock is read last: `RouteBarrier.isAppliedUpTo` would overlook a change that is later than this time.
-    if (isAdded) this.#addedAtMs = Math.ceil(clock.now())
+    if (isAdded) this.addedAtMs = Math.ceil(clock.now())
     return subscription
   }
 

@@ -35,7 +35,7 @@ export class PacketFramer {
   packetBytesMax: number
   /** True once the client's CONNECT has been accepted. */
   isAccepted: boolean
-  #paused = false
+  isPaused = false
   #isClosed = false
   /** True if the sink was given a view into the latest chunk. */
   #isShared = false
@@ -53,11 +53,7 @@ export class PacketFramer {
 
   /** True if the framer holds no state, so another framer could take the next bytes. */
   get isIdle(): boolean {
-    return this.#kept === undefined && !this.#paused && !this.#isClosed
-  }
-
-  get isPaused(): boolean {
-    return this.#paused
+    return this.#kept === undefined && !this.isPaused && !this.#isClosed
   }
 
   /** True if the sink got no view into the latest chunk, e.g. because the chunk held only a fragment of a packet. */
@@ -74,7 +70,7 @@ export class PacketFramer {
   feed(chunk: Uint8Array, sink: PacketSink): PacketFault | undefined {
     this.#isShared = false
     if (this.#isClosed) return undefined
-    if (this.#paused) {
+    if (this.isPaused) {
       this.#append(chunk, 0, chunk.length)
       return undefined
     }
@@ -84,7 +80,7 @@ export class PacketFramer {
 
   /** Continues after `pause` or `retry`. */
   resume(sink: PacketSink): PacketFault | undefined {
-    this.#paused = false
+    this.isPaused = false
     const kept = this.#kept
     if (kept === undefined) return undefined
     const length = this.#keptBytes
@@ -120,7 +116,7 @@ export class PacketFramer {
     const fault = this.#emitPackets(whole, 0, length, sink)
     this.#isShared = false
     if (fault !== undefined || taken === chunk.length || this.#isClosed) return fault
-    if (this.#paused) {
+    if (this.isPaused) {
       this.#append(chunk, taken, chunk.length)
       return undefined
     }
@@ -143,7 +139,7 @@ export class PacketFramer {
           this.#isClosed = true
           return undefined
         }
-        this.#paused = true
+        this.isPaused = true
         if (answer === 'pause') start = end
         break
       }
@@ -201,7 +197,7 @@ export class PacketFramer {
 
   /** Returns the length of the packet at `start`; 0 if it is unknown or too large to preallocate, or while paused. */
   #wholeBytes(bytes: Uint8Array, start: number, to: number): number {
-    if (this.#paused || this.#readHeader(bytes, start, to) !== 'complete') return 0
+    if (this.isPaused || this.#readHeader(bytes, start, to) !== 'complete') return 0
     const length = this.#end - start
     const preallocateMax = this.isAccepted ? PREALLOCATE_ACCEPTED_BYTES_MAX : PREALLOCATE_BYTES_MAX
     return length <= Math.min(this.packetBytesMax, preallocateMax) ? length : 0

@@ -49,8 +49,10 @@ export class ReconnectTracker {
   readonly #outages = new Map<ClientId, Outage>()
   #window: ReconnectWindow
   #tick: Timer | undefined
-  #reconnecting = 0
-  #activeAtMs = -Infinity
+  /** The number of disconnected clients that have not returned and are not overdue. */
+  reconnecting = 0
+  /** Monotonic time at which a disconnected client was last reconnecting, or its session moved. */
+  activeAtMs = -Infinity
   #isLookingUp = false
   #arePeersSlow = false
 
@@ -59,19 +61,9 @@ export class ReconnectTracker {
     this.#window = new ReconnectWindow(ports.workerCount)
   }
 
-  /** The number of disconnected clients that have not returned and are not overdue. */
-  get reconnecting(): number {
-    return this.#reconnecting
-  }
-
-  /** Monotonic time at which a disconnected client was last reconnecting, or its session moved. */
-  get activeAtMs(): number {
-    return this.#activeAtMs
-  }
-
   /** The number of clients that may be disconnected now. */
   get available(): number {
-    return Math.max(0, this.#window.size - this.#reconnecting)
+    return Math.max(0, this.#window.size - this.reconnecting)
   }
 
   /** Time since the client was disconnected; undefined if it has returned, or was not disconnected recently. */
@@ -97,8 +89,8 @@ export class ReconnectTracker {
   forget(clientId: ClientId): void {
     const outage = this.#outages.get(clientId)
     if (outage === undefined) return
-    this.#activeAtMs = this.#ports.clock.now()
-    if (!outage.isOverdue) this.#reconnecting -= outage.weight
+    this.activeAtMs = this.#ports.clock.now()
+    if (!outage.isOverdue) this.reconnecting -= outage.weight
     this.#outages.delete(clientId)
   }
 
@@ -106,12 +98,12 @@ export class ReconnectTracker {
   add(clientIds: readonly ClientId[]): void {
     if (clientIds.length === 0) return
     const { clock, clients } = this.#ports
-    const sinceMs = (this.#activeAtMs = clock.now())
+    const sinceMs = (this.activeAtMs = clock.now())
     this.#tick ??= clock.repeat(TICK_MS, () => this.#check())
     let sample: Outage | undefined
     for (const clientId of clientIds) {
       this.#noteReturn(clientId) // it may have returned to this member since the last check
-      const load = this.#reconnecting++
+      const load = this.reconnecting++
       const isClean = clients.stateOf(clientId) === 'gone'
       if (isClean && sample !== undefined && sample.weight < load / CLEAN_SAMPLES_PER_WINDOW) {
         sample.weight++
@@ -134,15 +126,15 @@ export class ReconnectTracker {
     this.#tick?.cancel()
     this.#tick = undefined
     this.#outages.clear()
-    this.#reconnecting = 0
+    this.reconnecting = 0
     this.#window = new ReconnectWindow(this.#ports.workerCount)
   }
 
   #check(): void {
     const { clock, clients, probes } = this.#ports
     const nowMs = clock.now()
-    if (this.#reconnecting > 0) this.#activeAtMs = nowMs
-    if (nowMs - this.#activeAtMs > TRACKED_MS) return this.reset()
+    if (this.reconnecting > 0) this.activeAtMs = nowMs
+    if (nowMs - this.activeAtMs > TRACKED_MS) return this.reset()
     if (this.#outages.size === 0) return
     this.#arePeersSlow = probes.arePeersSlow()
     const overdueAfterMs = Math.max(
@@ -176,7 +168,7 @@ export class ReconnectTracker {
   #noteOverdue(outage: Outage): void {
     if (outage.isOverdue) return
     outage.isOverdue = true
-    this.#reconnecting -= outage.weight
+    this.reconnecting -= outage.weight
     this.#window.noteOverdue(outage.weight)
   }
 

@@ -34,7 +34,7 @@ interface HostChoice {
 export class ReplicaAssignment {
   readonly #clock: Clock
   readonly #failed: FailedHosts
-  #host: Placed | undefined
+  host: Placed | undefined
   #hostSeenMs: number
   /** The last time at which the current host was chosen, or no other host was preferred. */
   #hostPreferredMs: number
@@ -47,17 +47,13 @@ export class ReplicaAssignment {
   constructor(clock: Clock, stalledChecksMax: number, recordedHost: NodeId | undefined) {
     this.#clock = clock
     this.#failed = new FailedHosts(clock, stalledChecksMax)
-    this.#host = recordedHost === undefined ? undefined : { nodeId: recordedHost }
+    this.host = recordedHost === undefined ? undefined : { nodeId: recordedHost }
     this.#hostSeenMs = this.#hostPreferredMs = clock.now()
-  }
-
-  get host(): Placed | undefined {
-    return this.#host
   }
 
   /** Updates the host's machine and zone, which the replica record does not have. */
   locateHost(members: readonly Placed[]): void {
-    this.#host = members.find(({ nodeId }) => nodeId === this.#host?.nodeId) ?? this.#host
+    this.host = members.find(({ nodeId }) => nodeId === this.host?.nodeId) ?? this.host
   }
 
   /** Records a periodic check that found the replica in sync or its host offline. */
@@ -73,25 +69,24 @@ export class ReplicaAssignment {
 
   /** Call when the host has been failed over. `onDue` must call `choose`. */
   replaceSoon(onDue: () => void): void {
-    const failedOver = this.#host?.nodeId
+    const failedOver = this.host?.nodeId
     this.#replacing ??= this.#clock.schedule(FAILOVER_HEAD_START_MS, () => {
       this.#replacing = undefined
-      this.#mustMove = this.#host?.nodeId === failedOver
+      this.#mustMove = this.host?.nodeId === failedOver
       onDue()
     })
   }
 
   choose({ self, candidates, turn, otherHost, isNeeded }: HostChoice): void {
     const takenMachine = otherHost && machineOf(otherHost)
-    const isHost = ({ nodeId }: Placed): boolean => nodeId === this.#host?.nodeId
+    const isHost = ({ nodeId }: Placed): boolean => nodeId === this.host?.nodeId
     // Workers share a disk, but report its state at different times.
     const depletedMachines = new Set(
       candidates.filter(member => member.isDiskDepleted === true).map(machineOf),
     )
     const nowMs = this.#clock.now()
     for (const [machine, { retryAtMs }] of this.#overflows)
-      if (nowMs < retryAtMs && machine !== (this.#host && machineOf(this.#host)))
-        depletedMachines.add(machine)
+      if (nowMs < retryAtMs && machine !== (this.host && machineOf(this.host))) depletedMachines.add(machine)
     const fullMachines = new Set(candidates.filter(({ health }) => health !== undefined).map(machineOf))
     // New data or a resync would fill a depleted disk completely, which stops its node. A full node sends neither to its current host.
     const wouldOverflow = (member: Placed): boolean =>
@@ -123,8 +118,8 @@ export class ReplicaAssignment {
       (!preferred.includes(present) ||
         (withSpace.includes(next) && isBetterHost(self, next, present, otherHost)))
     const isDue = isUrgent || nowMs - this.#hostPreferredMs >= REBALANCE_AFTER_MS
-    if (this.#host !== undefined && mayStay && !isDue) return
-    this.#host = next
+    if (this.host !== undefined && mayStay && !isDue) return
+    this.host = next
     this.#mustMove = false
     this.#failed.reset()
     this.#hostSeenMs = this.#hostPreferredMs = nowMs

@@ -11,11 +11,12 @@ export class AdminCertificate {
       name: 'admin_certificate_expires_seconds',
       type: 'gauge',
       help: 'Unix time at which the TLS certificate of the admin port expires; 0 if there is none.',
-      read: () => (this.#current === undefined ? 0 : certificateExpiryMs(this.#current) / 1000),
+      read: () => (this.tls === undefined ? 0 : certificateExpiryMs(this.tls) / 1000),
     },
   ]
   readonly #read: () => Promise<LoadedTls | undefined>
-  #current: LoadedTls | undefined
+  /** Undefined without `admin.tls`. */
+  tls: LoadedTls | undefined
   #server: Server | undefined
 
   /** Rejects with TLS_FILES_UNUSABLE. */
@@ -30,12 +31,7 @@ export class AdminCertificate {
 
   private constructor(read: () => Promise<LoadedTls | undefined>, current: LoadedTls | undefined) {
     this.#read = read
-    this.#current = current
-  }
-
-  /** Undefined without `admin.tls`. */
-  get tls(): LoadedTls | undefined {
-    return this.#current
+    this.tls = current
   }
 
   attach(server: Server): void {
@@ -47,7 +43,7 @@ export class AdminCertificate {
     const loaded = await this.#read()
     return () => {
       if (loaded !== undefined) this.#server?.setSecureContext(loaded)
-      this.#current = loaded
+      this.tls = loaded
     }
   }
 }
