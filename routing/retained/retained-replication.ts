@@ -8,7 +8,7 @@
  * - `sharedIndex` decides whether this member keeps an index. Routing and the MQTT core reach the batches and the index through it.
  */
 import type { Incarnation } from '../../core/ids.ts'
-import type { Member, RetainedRole } from '../../core/ports/membership.ts'
+import type { Member } from '../../core/ports/membership.ts'
 import type { Reception } from '../../core/ports/retained.ts'
 import type { RetainedSharing } from '../../core/ports/retained-sharing.ts'
 import type { PeerForwarder } from '../forward/peer-forwarder.ts'
@@ -78,10 +78,6 @@ export class RetainedReplication {
     interest.mayConfirm = (peer, confirm, added) => this.sharedIndex.flushMatching(peer, confirm, added)
   }
 
-  get role(): RetainedRole | undefined {
-    return this.sharedIndex.role
-  }
-
   /** True if this member can serve retained messages, from its own index or from a shared one. */
   get isSynchronized(): boolean {
     return !this.clockSync.hasUnmeasuredLinks && this.sharedIndex.isSynchronized
@@ -102,7 +98,7 @@ export class RetainedReplication {
     this.sharedIndex.onChanged(listener)
   }
 
-  /** Call when the journal is loaded. It determines the `role` with which the member joins. */
+  /** Call when the journal is loaded. It determines the `SharedIndex.role` with which the member joins. */
   restore(): void {
     this.sharedIndex.restore()
   }

@@ -42,7 +42,7 @@ export function watchSharing({ clock, machines }: World): SharingCounts {
       if (hasEnded && others.some(node => node.isReady && isReader(node))) counts.sourcesLost++
       counts.indexesDropped += leaving.filter(isReader).length
       source = first?.broker
-      leaving = others.filter(({ broker }) => broker?.retainedReplication.role === 'leaving')
+      leaving = others.filter(({ broker }) => broker?.retainedReplication.sharedIndex.role === 'leaving')
     })
   }
   return counts
@@ -60,18 +60,18 @@ export async function waitForEmptyReaders(world: World): Promise<string[]> {
     await clock.advance(SETTLE_STEP_MS)
   return remaining().map(
     ({ nodeId, broker }) =>
-      `${nodeId} still stores ${broker?.mqtt.retained.entryCount} retained entries, in the role ${broker?.retainedReplication.role ?? 'none'}`,
+      `${nodeId} still stores ${broker?.mqtt.retained.entryCount} retained entries, in the role ${broker?.retainedReplication.sharedIndex.role ?? 'none'}`,
   )
 }
 
 /** Sharing does not begin if three copies of the large payloads could bring the first workers to `retained.bytesMax`. */
 function mayKeepIndex({ retained, machines }: World, { broker }: SimNode): boolean {
-  if (broker === undefined || broker.retainedReplication.role !== undefined) return false
+  if (broker === undefined || broker.retainedReplication.sharedIndex.role !== undefined) return false
   if (machines.flat().some(isReader)) return false
   const { byteCount, absentBytes } = broker.mqtt.retained.limits
   return byteCount + (3 * absentBytes) / machines.length > (retained.retainedBytesMax ?? Infinity)
 }
 
 function isReader({ broker }: SimNode): boolean {
-  return broker?.retainedReplication.role === 'reader'
+  return broker?.retainedReplication.sharedIndex.role === 'reader'
 }

@@ -20,7 +20,7 @@ export function finalStateOf({ service }: World, { name: nodeId, broker, disk }:
     nodeId,
     memberKeys,
     members: broker?.coordinator.members.map(member => member.nodeId) ?? [],
-    sessions: Array.from(broker?.mqtt.sessions.sessions.values() ?? [], ({ clientId }) => clientId),
+    sessions: Array.from(broker?.mqtt.sessions.held.values() ?? [], ({ clientId }) => clientId),
     pendingForwards: queues.reduce((sum, { waiting, outboxMessages }) => sum + waiting + outboxMessages, 0),
     unmatchedPayloads: countUnmatchedPayloads(disk),
   }

@@ -38,7 +38,7 @@ export async function waitForQuiescence(
 /** How far each migration has got. A tail can go on for a while with duplicates, which no client receives. */
 function tailPositions({ nodes }: World): number[] {
   return nodes
-    .flatMap(({ broker }) => [...(broker?.mqtt.sessions.sessions.values() ?? [])])
+    .flatMap(({ broker }) => [...(broker?.mqtt.sessions.held.values() ?? [])])
     .flatMap(({ departure }) => departure?.nextPosition ?? [])
 }
 

@@ -40,7 +40,7 @@ export class NodeMessaging implements Messaging {
       accept: stream => sessions.accept(stream),
       isDraining: () => sessions.drainsInProcess,
       releasePublishers: clientId => {
-        const session = sessions.sessions.get(clientId)
+        const session = sessions.held.get(clientId)
         if (session !== undefined) slow.timeOut(session)
       },
     }

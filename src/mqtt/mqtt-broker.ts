@@ -99,7 +99,7 @@ export class MqttBroker {
       this.presence = new PresenceEvents({
         ...shared,
         publications: this.publications,
-        saveSession: clientId => this.sessions.sessions.get(clientId)?.saveRecord(),
+        saveSession: clientId => this.sessions.held.get(clientId)?.saveRecord(),
       })
     this.sessions = new SessionRegistry({
       ...shared,

@@ -141,7 +141,7 @@ export class BrokerNode implements NodeStatusSource {
     await this.#loadFeatures('join')
     const incarnation = await this.coordinator.join({
       ...describeMember(this.#ports, this.#options, addresses),
-      retainedRole: this.retainedReplication.role,
+      retainedRole: this.retainedReplication.sharedIndex.role,
       isPending: standIn === undefined && this.#holdsNothing ? true : undefined,
     })
     await this.#replicaManager?.begin(incarnation)

@@ -79,7 +79,7 @@ export class BrokerQueues implements QueueControl, Feature {
   #resizer: QueueResizer | undefined
   #checkTimer: Timer | undefined
   /** Set by `load`, because stored partitions can lose their ownership before `start`. */
-  #sessions: MqttBroker['sessions']['sessions'] | undefined
+  #sessions: MqttBroker['sessions']['held'] | undefined
   #mqtt: MqttBroker | undefined
   readonly #publish = async (
     message: Publication,
@@ -142,7 +142,7 @@ export class BrokerQueues implements QueueControl, Feature {
   /** Loads the declarations. Rejects with COORDINATION_UNAVAILABLE. */
   load(): Promise<void> {
     const mqtt = this.#ports.mqtt()
-    this.#sessions = mqtt.sessions.sessions
+    this.#sessions = mqtt.sessions.held
     return new Promise((resolve, reject) => {
       const timer = this.#ports.clock.schedule(LOAD_TIMEOUT_MS, () =>
         reject(
@@ -232,7 +232,7 @@ export class BrokerQueues implements QueueControl, Feature {
       epoch: () => coordinator.epoch.current,
       members: () => coordinator.members,
       partitions: () =>
-        [...this.records.parts.keys()].flatMap(name => mqtt.sessions.sessions.get(queueClientId(name)) ?? []),
+        [...this.records.parts.keys()].flatMap(name => mqtt.sessions.held.get(queueClientId(name)) ?? []),
       recordOf: clientId => this.#recordOf(clientId),
       surrender: clientId => {
         coordinator.ownership.claims.surrender([clientId])

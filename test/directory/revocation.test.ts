@@ -258,7 +258,7 @@ describe('revocation', function () {
     for (let i = 0; i < 3; i++) assert.equal(localIndex.match('t/0').length, 1)
     // The scan may yield to publishers before any session.
     let matches: number | undefined
-    mqtt.sessions.sessions.get('later')!.reauthorize = () => (matches = localIndex.match('t/0').length)
+    mqtt.sessions.held.get('later')!.reauthorize = () => (matches = localIndex.match('t/0').length)
     await scene.edit(removeRole)
     assert.equal(matches, 0)
   })

@@ -191,7 +191,7 @@ describe('the in-process client behind node.publish() and node.subscribe()', () 
     const [clientId = ''] = harness.broker.sessions.held.loaded.keys()
     const client = await harness.connect(clientId)
     assert.equal(client.of('connack')[0]?.reasonCode, 0x85)
-    assert.equal(harness.broker.sessions.sessions.get(clientId)?.isConnected, true)
+    assert.equal(harness.broker.sessions.held.get(clientId)?.isConnected, true)
   })
 
   it('runs at most `concurrency` calls of a handler at a time', async () => {

@@ -152,7 +152,7 @@ describe('an authorization service', () => {
     it('keeps a retransmission with another topic from reaching a peer that has not accepted the message', async () => {
       wantRemotely(harness.remote, 'peer', ['#'])
       const client = await harness.connect('c', PERSISTENT)
-      const { publications } = harness.broker.sessions.sessions.get('c') as Session
+      const { publications } = harness.broker.sessions.held.get('c') as Session
       publications.restore([{ packetId: 1, id: { incarnation: 1, number: 1 } }])
       await exchange(client, message('secret', { qos: 2, dup: true }))
       assert.deepEqual(codesOf(client, 'pubrec'), [0])

@@ -183,7 +183,7 @@ describe('a node that is out of space', () => {
     await harness.connect('here', durable)
     const message = publication('1', 1)
     const hasRoom = (): unknown[] =>
-      ['away', 'here'].map(clientId => harness.broker.sessions.sessions.get(clientId)?.hasRoomFor(message))
+      ['away', 'here'].map(clientId => harness.broker.sessions.held.get(clientId)?.hasRoomFor(message))
     assert.deepEqual(hasRoom(), [true, true])
     harness.room.isFull = true
     assert.deepEqual(hasRoom(), [false, true])

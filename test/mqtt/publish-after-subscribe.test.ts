@@ -207,7 +207,7 @@ describe('a PUBLISH that follows SUBSCRIBE', () => {
           return harness.barrier.asked.map(({ level }) => level)
         }
         assert.deepEqual(await publishAfterConnect(), [])
-        harness.broker.sessions.sessions.get('c')!.history.arrival = new SessionArrival(
+        harness.broker.sessions.held.get('c')!.history.arrival = new SessionArrival(
           { left: 10 },
           () => undefined,
         )

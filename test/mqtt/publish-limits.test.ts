@@ -96,7 +96,7 @@ describe('the publish rate limit', () => {
     const { sessions, stats } = harness.broker
     const [fast] = [await harness.connect('fast'), await harness.connect('other')]
     const limited = (): string[] =>
-      [...sessions.sessions.values()]
+      [...sessions.held.values()]
         .filter(({ client }) => client?.connection.isLimited)
         .map(({ clientId }) => clientId)
     publish(fast, 10)

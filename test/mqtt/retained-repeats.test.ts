@@ -21,7 +21,7 @@ describe('A subscriber’s last retained write', () => {
 
     /** Gives the reader's session a write from another node, without storing it. Its stamp is `offset` after the current one. */
     function deliverWrite(text: string, offset: number): void {
-      const session = harness.broker.sessions.sessions.get('reader') ?? assert.fail()
+      const session = harness.broker.sessions.held.get('reader') ?? assert.fail()
       const stamp = { time: harness.broker.retained.hybridClock.next() + offset, origin: 1 }
       const message = { topic: 'status', payload: Buffer.from(text), qos: 1, retain: true, stamp } as const
       const unset = { publisher: '', properties: undefined, expiresAtMs: undefined }
@@ -111,7 +111,7 @@ describe('A subscriber’s last retained write', () => {
         retained.apply(replaced(entry()))
         const again = { ...entry(), isStoredAgain: true } as const
         retained.apply(again)
-        const session = sessions.sessions.get('reader') ?? assert.fail()
+        const session = sessions.held.get('reader') ?? assert.fail()
         session.deliverIfMissed(again, session.subscriptions.get('#') ?? assert.fail())
         assert.deepEqual(await received(), ['again'])
       })
@@ -124,7 +124,7 @@ describe('A subscriber’s last retained write', () => {
         stamp: { time: retained.hybridClock.next(), origin: 1 },
       }
       retained.apply(entry)
-      const session = sessions.sessions.get('reader') ?? assert.fail()
+      const session = sessions.held.get('reader') ?? assert.fail()
       Object.assign(harness.forwarder, { whenFlushed: (onProgress: (offline: []) => void) => onProgress([]) })
       harness.broker.repeats.expectForward(entry, session.subscriptions.get('#') ?? assert.fail(), 0)
       const newcomer = await harness.connect('newcomer')

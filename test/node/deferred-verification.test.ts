@@ -31,7 +31,7 @@ describe('A restarted node that serves before it has verified all stored session
   })
   afterEach(() => assert.deepEqual(world.uncaughtErrors, []))
 
-  const held = () => home.broker?.mqtt.sessions.sessions.get('device')
+  const held = () => home.broker?.mqtt.sessions.held.get('device')
   const wasPresent = () =>
     world.history.connections.findLast(({ clientId }) => clientId === 'device')?.sessionPresent
 

@@ -193,7 +193,7 @@ describe('rebalancing after an empty fourth node joins three loaded ones', funct
     await settle(brokerOf('node-0').features.queues.declare({ name: 'jobs', filters: ['jobs/#'], ...sizes }))
     await world.clock.advance(2000)
     const holder = (): string | undefined =>
-      ALL.find(nodeId => brokerOf(nodeId).mqtt.sessions.sessions.has(queueClientId('jobs')))
+      ALL.find(nodeId => brokerOf(nodeId).mqtt.sessions.held.has(queueClientId('jobs')))
     const from = holder() ?? assert.fail('no node has the queue')
     const { nodes } = survey()
     assert.equal(

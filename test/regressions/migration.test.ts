@@ -7,7 +7,7 @@ describe('A migrating session', () => {
   it('receives a delayed message although its previous owner restarted after withdrawing its routes', async () => {
     const world = await ClusterWorld.start(1)
     const previous = world.node('node-0')
-    const departure = () => brokerOf(previous).mqtt.sessions.sessions.get('device')?.departure
+    const departure = () => brokerOf(previous).mqtt.sessions.held.get('device')?.departure
     await world.subscribe('bystander', 'node-0', 'news')
     const publisher = await world.connect('p', 'node-2')
     const device = await world.subscribe('device', 'node-0', 'commands')

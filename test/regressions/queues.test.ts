@@ -9,7 +9,7 @@ import { advanceUntil, brokerOf, resultOf } from './support.ts'
 function migratePartitions(world: ClusterWorld, to: string): Promise<void> {
   const { tails } = brokerOf(world.node(to)).mqtt.sessions
   const offerAll = (node: SimNode): Promise<boolean>[] =>
-    [...brokerOf(node).mqtt.sessions.sessions.values()]
+    [...brokerOf(node).mqtt.sessions.held.values()]
       .filter(({ isClient }) => !isClient)
       .map(({ clientId, expiryIntervalSeconds }) => tails.adopt(clientId, expiryIntervalSeconds, node.nodeId))
   const others = world.nodes.filter(({ nodeId }) => nodeId !== to)

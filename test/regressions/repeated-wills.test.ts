@@ -25,7 +25,7 @@ describe('A takeover of a client with a will', () => {
     it(`does not wait for a slow subscriber on ${nodeId}`, async () => {
       await world.subscribe('slow', nodeId, 'w/#', { answer: () => undefined })
       const { mqtt } = brokerOf(world.node(nodeId))
-      const session = mqtt.sessions.sessions.get('slow') ?? assert.fail()
+      const session = mqtt.sessions.held.get('slow') ?? assert.fail()
       Object.assign(session['services'].options, { queueMessagesMax: 1 })
       const publisher = await world.connect('publisher', nodeId)
       await advanceUntil(world, () => {
@@ -52,7 +52,7 @@ describe('A takeover of a client with a will', () => {
     await advanceUntil(world, () => coordinator.presence.isOnPeerLeases, 500)
     await world.connect('device', 'node-0', { ...WITH_WILL, cleanStart: true })
     await advanceUntil(world, () => mqtt.stats.connectsRefused > 0, 500)
-    assert.equal(mqtt.sessions.sessions.get('device')?.isConnected, true)
+    assert.equal(mqtt.sessions.held.get('device')?.isConnected, true)
     assert.equal(mqtt.stats.willsPublished, 0)
   })
 })

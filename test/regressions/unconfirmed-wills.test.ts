@@ -95,7 +95,7 @@ describe('A will that its owner publishes', () => {
   it('is published again from the journal after a restart, if it is not in the store', async () => {
     const { coordinator } = brokerOf(world.node('node-0'))
     const device = await connect('node-0', IMMEDIATE)
-    const session = brokerOf(world.node('node-0')).mqtt.sessions.sessions.get('device') ?? assert.fail()
+    const session = brokerOf(world.node('node-0')).mqtt.sessions.held.get('device') ?? assert.fail()
     await coordinator.ownership.setWill('device', session.token, undefined)
     world.conditions.block('node-0', 'node-1')
     device.dropConnection(false)

@@ -43,7 +43,7 @@ describe('A rule’s copy of a will', () => {
     await world.clock.advance(1000)
     const device = await world.connect('device', 'node-1', CLEAN)
     const { publisher } = world.node('node-0').broker?.mqtt.sessions.wills ?? assert.fail()
-    const will = world.node('node-1').broker?.mqtt.sessions.sessions.get('device')?.will ?? assert.fail()
+    const will = world.node('node-1').broker?.mqtt.sessions.held.get('device')?.will ?? assert.fail()
     device.disconnect()
     await world.connect('device', 'node-2', CLEAN)
     void publisher.publishStored(willRecord(will), 0, 0)

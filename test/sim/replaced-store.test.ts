@@ -28,7 +28,7 @@ describe('A session that is migrating when the coordination store is replaced', 
   }
 
   const holders = (): string[] =>
-    stage.world.nodes.flatMap(({ nodeId, broker }) => (broker?.mqtt.sessions.sessions.has('x') ? nodeId : []))
+    stage.world.nodes.flatMap(({ nodeId, broker }) => (broker?.mqtt.sessions.held.has('x') ? nodeId : []))
 
   /** Advances in steps of 20 µs, which is less than the network latency, for at most two seconds. */
   async function stepUntil(isReached: () => boolean): Promise<void> {

@@ -131,7 +131,8 @@ describe('retained messages in a reconnect storm on twenty machines, each with o
   before(async () => {
     const users = { acls: [{ judge: () => true, mayReadSome: () => true }] }
     stage = await new RetainedStage({ nodes: MACHINES, workers: 2, users }).boot()
-    const isReading = (reader: number): boolean => stage.broker(reader).retainedReplication.role === 'reader'
+    const isReading = (reader: number): boolean =>
+      stage.broker(reader).retainedReplication.sharedIndex.role === 'reader'
     await stage.until(() => READERS.every(isReading), 60_000, 100)
     for (const { broker, workerIds } of stage.world.nodes)
       broker!.coordinator.presence.describe({ zone: zoneOf(workerIds[0]!) })

@@ -68,7 +68,7 @@ export class ClientDirectory {
 
   /** Returns a live, resumable iterator over all sessions; see `HeldSessions.values`. */
   held(): IterableIterator<HeldSession> {
-    return this.#registry.sessions.values()
+    return this.#registry.held.values()
   }
 
   clientIds(): readonly ClientId[] {
@@ -76,7 +76,7 @@ export class ClientDirectory {
   }
 
   holds(clientId: ClientId): boolean {
-    return this.#registry.sessions.has(clientId)
+    return this.#registry.held.has(clientId)
   }
 
   /** `gone`: the session has ended, is ending with its connection, or is served by its new owner. Does not load a cold session. */
@@ -91,7 +91,7 @@ export class ClientDirectory {
 
   /** Returns the session for inspection; the caller must not change it. */
   find(clientId: ClientId): Session | undefined {
-    return this.#registry.sessions.get(clientId)
+    return this.#registry.held.get(clientId)
   }
 
   /** Does not load a cold session. */

@@ -137,11 +137,6 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     return Array.from(this.held.loaded.values()).every(({ departure }) => departure?.isHandedOver === true)
   }
 
-  /** Live view of all sessions, by client id. */
-  get sessions(): Pick<HeldSessions, 'size' | 'has' | 'get' | 'values'> {
-    return this.held
-  }
-
   /** Live view of all open connections, established or not. */
   get connections(): ReadonlySet<ClientConnection> {
     return this.#connections

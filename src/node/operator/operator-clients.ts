@@ -118,7 +118,7 @@ export class OperatorClients implements ClientControl {
   /** Scans the sessions in steps. The routing index would return all matches at once, and a topic may have millions. */
   *#matching(topic: string): Generator<TopicSubscriber | undefined> {
     const levels = topic.split('/')
-    for (const session of this.#context.sessions.sessions.values()) {
+    for (const session of this.#context.sessions.held.values()) {
       yield undefined
       const { clientId, isConnected: connected } = session
       if (queueNameOf(clientId) !== undefined || session.departure?.isHandedOver === true) continue

@@ -142,7 +142,7 @@ export class OwnedQueues {
     if (!queues.isKnown || !sessions.isServing || !services.ownership.mayAcknowledge()) return
     for (const name of queues.parts.keys()) this.#known.add(name)
     for (const name of this.#known) {
-      const session = sessions.sessions.get(queueClientId(name))
+      const session = sessions.held.get(queueClientId(name))
       const isDisowned = session instanceof QueueSession && session.isDisowned
       const declaration = isDisowned ? undefined : queues.parts.get(name)
       if (declaration === undefined && session === undefined) {
@@ -178,7 +178,7 @@ export class OwnedQueues {
     }
     if (sessions.isDraining) return
     for (const part of queues.parts.values()) {
-      if (sessions.sessions.has(queueClientId(part.name))) continue
+      if (sessions.held.has(queueClientId(part.name))) continue
       const isFirst = this.#isPreferredOwner(part)
       if (!isFirst && this.#lookedUp.has(part.name)) continue
       this.#lookedUp.add(part.name)
@@ -214,7 +214,7 @@ export class OwnedQueues {
     const { sessions, ownerOf, nodeId } = this.#ports
     const clientId = queueClientId(name)
     try {
-      const owner = sessions.sessions.has(clientId) ? nodeId : await ownerOf(clientId)
+      const owner = sessions.held.has(clientId) ? nodeId : await ownerOf(clientId)
       if (owner !== nodeId && (owner !== undefined || !isFirst)) return
       if (await sessions.establisher.claimUnattended(clientId, NEVER_EXPIRES)) this.reconcile()
       else this.#lookedUp.delete(name)

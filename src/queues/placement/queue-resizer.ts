@@ -170,7 +170,7 @@ export class QueueResizer {
    */
   #close(declaration: QueueDeclaration): void {
     const { part, id } = declaration
-    const session = this.#ports.mqtt.sessions.sessions.get(queueClientId(declaration.name))
+    const session = this.#ports.mqtt.sessions.held.get(queueClientId(declaration.name))
     const isHere = session instanceof QueueSession && session.isClaimed && session.departure === undefined
     if (part === undefined || !isHere || session.queue.size > 0 || session.tails.length > 0) return
     const { open = [] } = part.of.older ?? {}

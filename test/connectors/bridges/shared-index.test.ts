@@ -117,7 +117,7 @@ describe('a bridge of a cluster with dedicated index workers', () => {
     const regions = new Regions()
     const [us, eu] = [await regions.add('us'), await regions.add('eu', 3, 1, 2, true)]
     await regions.until(
-      () => eu.brokers.filter(each => each.retainedReplication.role === 'reader').length === 3,
+      () => eu.brokers.filter(each => each.retainedReplication.sharedIndex.role === 'reader').length === 3,
     )
     const topics = [{ filter: 'fleet/#', direction: 'out' }]
     await eu.apply({ name: 'up', type: 'mqtt', urls: us.urls, topics, partitions: 3 })
@@ -125,7 +125,7 @@ describe('a bridge of a cluster with dedicated index workers', () => {
     assert.deepEqual(partitions(), [1, 0, 1, 0, 1, 0])
     let offersToReaders = 0
     for (const { retainedReplication, mqtt } of eu.brokers) {
-      if (retainedReplication.role !== 'reader') continue
+      if (retainedReplication.sharedIndex.role !== 'reader') continue
       const { tails } = mqtt.sessions
       const adopt = tails.adopt.bind(tails)
       tails.adopt = (...offer) => {

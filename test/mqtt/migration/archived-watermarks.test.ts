@@ -42,7 +42,7 @@ async function migrated(origins = [FIRST], copies = 1) {
   }
   /** Sends that message of every origin again, and returns how many of them the session has queued. */
   const retransmit = (nodeId: string, number: number, from = origins): number => {
-    const session = brokerOf(world.node(nodeId)).mqtt.sessions.sessions.get('device') ?? assert.fail()
+    const session = brokerOf(world.node(nodeId)).mqtt.sessions.held.get('device') ?? assert.fail()
     const before = session.queuedCount
     for (const incarnation of from) forward(world, nodeId, 'commands', { incarnation, number })
     return session.queuedCount - before

@@ -21,7 +21,7 @@ describe('a session that migrates from a restarted node or promoted replica befo
 
       const restored = await restoredFrom(new MemoryStore({ clock, entries }), clock)
       const { broker } = restored
-      const { token } = broker.sessions.sessions.get('c') ?? assert.fail('the session was not restored')
+      const { token } = broker.sessions.held.get('c') ?? assert.fail('the session was not restored')
       assert.equal(
         broker.sessions.departures.freeze('c', token, 'other', () => undefined),
         'frozen',
@@ -32,7 +32,7 @@ describe('a session that migrates from a restarted node or promoted replica befo
       await clock.advance(10)
       await restored.settle()
       assert.equal(broker.stats.willsPublished, published)
-      assert.equal(broker.sessions.sessions.get('c')?.will === undefined, published === 1)
+      assert.equal(broker.sessions.held.get('c')?.will === undefined, published === 1)
     })
   }
 })

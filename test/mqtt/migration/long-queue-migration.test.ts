@@ -42,9 +42,9 @@ describe('A migrating session with a long queue', function () {
     return client
   }
 
-  const waitingAt = (node: MigrationNode): number => node.broker.sessions.sessions.get('x')?.queuedCount ?? 0
+  const waitingAt = (node: MigrationNode): number => node.broker.sessions.held.get('x')?.queuedCount ?? 0
   const holders = (): string[] =>
-    [a, b, c].filter(node => node.broker.sessions.sessions.has('x')).map(({ nodeId }) => nodeId)
+    [a, b, c].filter(node => node.broker.sessions.held.has('x')).map(({ nodeId }) => nodeId)
 
   beforeEach(start)
 
@@ -121,7 +121,7 @@ describe('A migrating session with a long queue', function () {
     await cluster.advance(100)
     c.publish('t/1', 'late', 2)
     await cluster.advance(50)
-    const restTo = a.broker.sessions.sessions.get('x')?.departure?.restTo ?? assert.fail('it is not leaving')
+    const restTo = a.broker.sessions.held.get('x')?.departure?.restTo ?? assert.fail('it is not leaving')
     const since: string[] = []
     for (const entry of await a.journal.readQueue('x', restTo, 1000))
       if ('publication' in entry) since.push(Buffer.from(entry.publication.payload).toString())

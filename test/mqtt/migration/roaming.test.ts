@@ -10,7 +10,7 @@ async function roamingDevice(options: Partial<WorldOptions> = {}) {
   const device = await world.subscribe('device', 'node-0', 'commands')
   device.disconnect()
   const gapsOn = (nodeId: string): readonly IngressGap[] => {
-    const session = brokerOf(world.node(nodeId)).mqtt.sessions.sessions.get('device') ?? assert.fail()
+    const session = brokerOf(world.node(nodeId)).mqtt.sessions.held.get('device') ?? assert.fail()
     return session.history.readWatermarks().gaps?.list() ?? []
   }
   const visit = async (nodeId: string): Promise<readonly IngressGap[]> => {
@@ -35,7 +35,7 @@ async function deviceWithLostTail(options: Partial<WorldOptions> = {}) {
   device.disconnect()
   await world.clock.advance(15_000)
   assert.equal(await resultOf(world, coordinator.knownNodes.retire('node-0')), 'retired')
-  const session = mqtt.sessions.sessions.get('device') ?? assert.fail()
+  const session = mqtt.sessions.held.get('device') ?? assert.fail()
   assert.equal(session.tails.length, 1)
   return { world, device, visit, session }
 }
@@ -71,8 +71,7 @@ describe('A session that roams', () => {
     device.connect('node-1')
     const sender = await world.connect('sender', 'node-1')
     await world.clock.advance(5000)
-    const arrival =
-      brokerOf(world.node('node-1')).mqtt.sessions.sessions.get('device')?.arrival ?? assert.fail()
+    const arrival = brokerOf(world.node('node-1')).mqtt.sessions.held.get('device')?.arrival ?? assert.fail()
     for (let number = 1; number <= limits.tailIdsMax; number++)
       arrival.isRepeated({ incarnation: 10_000_000, number })
     for (let count = 0; count < 3; count++) sender.publish('commands', 2)

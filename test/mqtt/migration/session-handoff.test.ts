@@ -54,7 +54,7 @@ describe('A session whose owner is partitioned from the node that its client con
     assert.deepEqual([record?.node, record?.how, record?.from], ['b', 'clean', 'a'])
     assert.ok((record?.token.revision ?? 0) > before.revision)
     await cluster.advance(1000)
-    assert.equal(a.broker.sessions.sessions.has('x'), false)
+    assert.equal(a.broker.sessions.held.has('x'), false)
     assert.deepEqual(questions(), [])
     const { asked, confirm, consent } = b.handoff.stats
     assert.deepEqual([asked, confirm, consent], [2, 1, 1])
@@ -100,7 +100,7 @@ describe('A session whose owner is partitioned from the node that its client con
     cluster.setLink(a, b, true)
     await cluster.advance(10_000)
     assert.deepEqual(textsOf(client).sort(), Array.from({ length: 20 }, (_, i) => `a${i}`).sort())
-    for (const node of [a, c]) assert.equal(node.broker.sessions.sessions.has('x'), false)
+    for (const node of [a, c]) assert.equal(node.broker.sessions.held.has('x'), false)
   })
 
   it('migrates directly if the link returns quickly', async () => {
@@ -153,7 +153,7 @@ describe('A session whose owner is partitioned from the node that its client con
     await subscriber()
     await cut()
     const elsewhere = b.dial('x', { clean: true })
-    while (a.broker.sessions.sessions.has('x')) await cluster.advance(1)
+    while (a.broker.sessions.held.has('x')) await cluster.advance(1)
     b.store.setContact('cut')
     const back = a.dial('x')
     assert.equal(await answered(back), 0)

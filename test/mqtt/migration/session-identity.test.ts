@@ -76,7 +76,7 @@ describe('the ACL of an offline session', () => {
   }
 
   const queuedOn = (node: MigrationNode, clientId: string): number | undefined =>
-    node.broker.sessions.sessions.get(clientId)?.queuedCount
+    node.broker.sessions.held.get(clientId)?.queuedCount
 
   /** Returns the topics that the offline session `x` queues. */
   function queuedTopics(node: MigrationNode): string[] {
@@ -130,7 +130,7 @@ describe('the ACL of an offline session', () => {
     await subscribeAndLeave(a, 'x', 'guest', GROUP)
     await subscribeAndLeave(b, 'y', 'reader', GROUP)
     await migrateWithoutIdentity(a, b)
-    assert.deepEqual(b.broker.sessions.sessions.get('x')?.rights.record(), {})
+    assert.deepEqual(b.broker.sessions.held.get('x')?.rights.record(), {})
     await publishSecrets(b)
     assert.deepEqual([queuedOn(b, 'x'), queuedOn(b, 'y')], [0, TEXTS.length])
   })

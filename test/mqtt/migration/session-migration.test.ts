@@ -80,7 +80,7 @@ describe('Migration and node failure: a session', function () {
   const presentOf = (client: MemoryClient): boolean | undefined => client.of('connack')[0]?.sessionPresent
 
   function isGoneFrom(node: MigrationNode): boolean {
-    return !node.broker.sessions.sessions.has('x')
+    return !node.broker.sessions.held.has('x')
   }
 
   async function rowsOf(node: MigrationNode): Promise<string[]> {
@@ -371,7 +371,7 @@ describe('Migration and node failure: a session', function () {
 
     it('does not get its withdrawn routes back when its old owner restarts before the tail has ended', async () => {
       acknowledging(await subscriber(a, 2)).vanish()
-      const routes = (): number | undefined => a.broker.sessions.sessions.get('x')?.subscriptions.size
+      const routes = (): number | undefined => a.broker.sessions.held.get('x')?.subscriptions.size
       // The new owner postpones every tail frame, so the old owner keeps the session.
       b.broker.sessions.tails.take = () => 'later'
       acknowledging(b.dial('x'))
@@ -956,7 +956,7 @@ describe('Migration and node failure: a session', function () {
     it('still receives a shared-subscription message sent to an old owner that restarted before learning that the tail is complete', async () => {
       acknowledging(await subscriber(a, 2, 'x', '$share/g/t/#')).vanish()
       const there = acknowledging(b.dial('x'))
-      const awaitsTail = (): boolean => b.broker.sessions.sessions.get('x')?.tails.length !== 0
+      const awaitsTail = (): boolean => b.broker.sessions.held.get('x')?.tails.length !== 0
       while (awaitsTail()) await cluster.advance(1)
       assert.ok(!isGoneFrom(a))
       await cluster.kill(a)
@@ -1299,7 +1299,7 @@ describe('Migration and node failure: a session', function () {
         b.routeDelayMs = d.routeDelayMs = 4000
         b.dial('x')
         await cluster.advance(100)
-        const { departures, sessions } = b.broker.sessions
+        const { departures, held: sessions } = b.broker.sessions
         if (second === 'completes') d.dial('x')
         else departures.freeze('x', sessions.get('x')!.token, 'd', () => departures.thaw('x'))
         await cluster.advance(2500)
@@ -1327,7 +1327,7 @@ describe('Migration and node failure: a session', function () {
       c.broker.sessions.tails.take = () => 'later' // keeps the migration tail open
       acknowledging(c.dial('x'))
       await cluster.advance(1500)
-      assert.equal(b.broker.sessions.sessions.get('x')?.departure?.isWithdrawn, true)
+      assert.equal(b.broker.sessions.held.get('x')?.departure?.isWithdrawn, true)
       a.gate.hold('c')
       const publisher = a.dial('p')
       await cluster.advance(20)
@@ -1683,7 +1683,7 @@ describe('Migration and node failure: a session', function () {
   it('answers busy to a request with a newer fencing token while frozen for a migration, and accepts it once thawed', async () => {
     a.dial('x')
     await cluster.advance(50)
-    const { departures, sessions } = a.broker.sessions
+    const { departures, held: sessions } = a.broker.sessions
     const token = sessions.get('x')?.token ?? { epoch: 0, revision: 0 }
     const freeze = (under: typeof token): string => departures.freeze('x', under, 'b', () => undefined)
     assert.equal(freeze(token), 'frozen')
@@ -1746,7 +1746,7 @@ describe('Migration and node failure: a session', function () {
       await cluster.advance(20)
       const there = acknowledging(b.dial('x'))
       await cluster.advance(100)
-      assert.notEqual(a.broker.sessions.sessions.get('x')?.departure, undefined)
+      assert.notEqual(a.broker.sessions.held.get('x')?.departure, undefined)
       fire(a)
       c.gate.release('a')
       await cluster.advance(5000)
@@ -1758,12 +1758,12 @@ describe('Migration and node failure: a session', function () {
       const client = await subscriber(a, 2)
       client.vanish()
       await cluster.advance(100)
-      const { departures, sessions } = a.broker.sessions
+      const { departures, held: sessions } = a.broker.sessions
       departures.freeze('x', sessions.get('x')!.token, 'b', () => undefined)
       fire(c)
       await cluster.advance(100)
       await abort()
-      assert.equal(a.broker.sessions.sessions.get('x')?.departure, undefined)
+      assert.equal(a.broker.sessions.held.get('x')?.departure, undefined)
       const there = acknowledging(b.dial('x'))
       await cluster.advance(120_000)
       fire(b)

@@ -75,9 +75,9 @@ describe('Expiry and the wall clock:', () => {
         await leave('x', 60)
         harness.clock.jumpWallClock(byMs)
         await harness.clock.advance(58_000)
-        assert.ok(harness.broker.sessions.sessions.has('x'))
+        assert.ok(harness.broker.sessions.held.has('x'))
         await harness.clock.advance(4000)
-        assert.ok(!harness.broker.sessions.sessions.has('x'))
+        assert.ok(!harness.broker.sessions.held.has('x'))
       })
 
       it('[MQTT-3.1.2-8] a will is published when its delay ends', async () => {
@@ -151,7 +151,7 @@ describe('Expiry and the wall clock:', () => {
       harness.clock.jumpWallClock(aheadMs)
       await harness.timeline.resume(new StoreTimelineMemory(new JournalWriter(store)))
       await harness.broker.restore()
-      const stored = harness.broker.sessions.sessions.get('x')?.token
+      const stored = harness.broker.sessions.held.get('x')?.token
       const token = stored ?? { epoch: 1, revision: 1 }
       harness.ownership.answer = () => ({
         status: 'claimed',
@@ -176,10 +176,10 @@ describe('Expiry and the wall clock:', () => {
     it('a session that expired while the node was down is removed', async () => {
       await leave('x', 600)
       await start(500_000)
-      assert.ok(harness.broker.sessions.sessions.has('x'))
+      assert.ok(harness.broker.sessions.held.has('x'))
       await start(700_000)
       await harness.clock.advance(2000)
-      assert.ok(!harness.broker.sessions.sessions.has('x'))
+      assert.ok(!harness.broker.sessions.held.has('x'))
     })
   })
 })

@@ -207,7 +207,7 @@ describe('the in-flight window', () => {
     it('does not attract shared-subscription messages to a full queue', async () => {
       await start({ queueMessagesMax: 16 })
       await consume(64, 16)
-      assert.equal(harness.broker.sessions.sessions.get('s')?.canTakeShared, false)
+      assert.equal(harness.broker.sessions.held.get('s')?.canTakeShared, false)
     })
 
     it('lets retained messages fill only half of the queue', async () => {

@@ -212,11 +212,7 @@ describe('Shared-subscription messages that a session can no longer deliver', fu
     await publish(a, range(5))
     const y = cluster.acknowledging(await member(c, 'y', 1, {}))
     const taken = b.dial('x', two)
-    for (
-      let waited = 0;
-      waited < 1000 && a.broker.sessions.sessions.get('x')?.departure === undefined;
-      waited++
-    )
+    for (let waited = 0; waited < 1000 && a.broker.sessions.held.get('x')?.departure === undefined; waited++)
       await cluster.advance(1)
     await cluster.kill(b)
     assert.equal(taken.of('connack').length, 0)

@@ -7,7 +7,7 @@ import { MqttHarness } from '../support/mqtt-harness.ts'
 
 /** Asserts that the running totals equal a scan of the session queues. Returns the number of messages. */
 function checkedTotal({ sessions, stats }: MqttBroker): number {
-  const all = [...sessions.sessions.values()]
+  const all = [...sessions.held.values()]
   assert.deepEqual(stats.queued, {
     messages: all.reduce((sum, { queuedCount }) => sum + queuedCount, 0),
     bytes: all.reduce((sum, { queue }) => sum + queue.byteCount, 0),

@@ -58,7 +58,7 @@ describe('the queue of a persistent session', function () {
     return client.of('publish').map(({ payload }) => Number(payload))
   }
 
-  const session = () => harness.broker.sessions.sessions.get('s') ?? assert.fail('there is no session')
+  const session = () => harness.broker.sessions.held.get('s') ?? assert.fail('there is no session')
 
   it('stores messages for its offline client on disk, not in memory, and delivers them before newer ones on reconnect', async () => {
     await start()
@@ -212,7 +212,7 @@ describe('the queue of a persistent session', function () {
       await take(first, 3 * WINDOW)
       first.vanish()
       await harness.clock.advance(3000)
-      assert.deepEqual([harness.broker.sessions.sessions.has('s'), storedKeys()], [false, []])
+      assert.deepEqual([harness.broker.sessions.held.has('s'), storedKeys()], [false, []])
       const second = await harness.connect('s', kept)
       await release()
       await assertStartsEmpty(second)
@@ -225,7 +225,7 @@ describe('the queue of a persistent session', function () {
       first.send({ cmd: 'disconnect', reasonCode: 0, properties: { sessionExpiryInterval: 0 } })
       await harness.settle()
       await release()
-      assert.deepEqual([harness.broker.sessions.sessions.has('s'), storedKeys()], [false, []])
+      assert.deepEqual([harness.broker.sessions.held.has('s'), storedKeys()], [false, []])
       await assertStartsEmpty(await harness.connect('s', kept))
     })
 

@@ -14,7 +14,7 @@ describe('Session expiry', function () {
     client.vanish()
     await harness.settle()
   }
-  const exists = (clientId: string): boolean => harness.broker.sessions.sessions.has(clientId)
+  const exists = (clientId: string): boolean => harness.broker.sessions.held.has(clientId)
 
   for (const seconds of [2, 55, 60, 61, 200])
     it(`[MQTT-3.1.2-23] ends a session within about a second after its expiry interval of ${seconds} s has passed`, async () => {

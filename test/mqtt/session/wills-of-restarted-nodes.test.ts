@@ -39,6 +39,6 @@ describe('The delayed will of a client that disconnected before its node crashed
     next.broker.serve('0.0.0')
     await next.clock.advance(2000)
     assert.equal(next.broker.stats.willsPublished, 1)
-    assert.equal(next.broker.sessions.sessions.has('x'), false)
+    assert.equal(next.broker.sessions.held.has('x'), false)
   })
 })

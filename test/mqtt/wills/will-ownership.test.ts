@@ -21,7 +21,7 @@ describe('When a session changes its owner', () => {
   const wills = (): string[] => world.receivedBy('watcher')
   const connections = () => world.history.connections.filter(({ clientId }) => clientId === 'x')
   const sessions = () => world.node(OWNER).broker!.mqtt.sessions
-  const isDeparting = (): boolean => sessions().sessions.get('x')?.departure !== undefined
+  const isDeparting = (): boolean => sessions().held.get('x')?.departure !== undefined
 
   async function stepUntil(condition: () => boolean): Promise<void> {
     for (const endMs = world.clock.now() + 1000; !condition(); await world.clock.advance(0.1))
@@ -116,7 +116,7 @@ describe('When a session changes its owner', () => {
 
     it('is deferred if it falls due during a migration, and published if the session stays', async () => {
       await world.clock.advance(DELAY_MS - 1000)
-      const { token } = sessions().sessions.get('x')!
+      const { token } = sessions().held.get('x')!
       assert.equal(
         sessions().departures.freeze('x', token, OTHER, () => undefined),
         'frozen',

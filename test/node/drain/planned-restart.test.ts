@@ -49,7 +49,7 @@ describe('A node with an offline session (replicated, unless stated otherwise)',
   }
 
   const holders = (): string[] =>
-    world.nodes.filter(({ broker }) => broker?.mqtt.sessions.sessions.has('device')).map(({ name }) => name)
+    world.nodes.filter(({ broker }) => broker?.mqtt.sessions.held.has('device')).map(({ name }) => name)
 
   /** Writes the restart notice, or deletes it if `disk` is a new one, as a process that starts on `disk` would. No process joins. */
   async function announceStart(progress: () => number, disk = home.diskId): Promise<RestartNotice> {

@@ -32,7 +32,7 @@ describe('A session whose claim reached the coordination store, but neither the 
     for (let step = 0; step < 2000 && revision() === storedRevision; step++)
       await world.clock.advance(STEP_MS)
     assert.ok(revision() > storedRevision, 'the claim did not reach the coordination store')
-    assert.equal(home.broker?.mqtt.sessions.sessions.get('device')?.token.revision, storedRevision)
+    assert.equal(home.broker?.mqtt.sessions.held.get('device')?.token.revision, storedRevision)
     home.shouldRestart = false
     home.loseMachine()
     device.dropConnection(false)

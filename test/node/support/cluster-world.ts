@@ -75,7 +75,7 @@ export class ClusterWorld extends World {
   /** Returns the configured ids of the nodes that hold the session. Promoted replicas are not counted. */
   holdersOf(clientId: string): string[] {
     return this.nodes
-      .filter(({ broker }) => broker?.mqtt.sessions.sessions.has(clientId))
+      .filter(({ broker }) => broker?.mqtt.sessions.held.has(clientId))
       .map(({ nodeId }) => nodeId)
   }
 

@@ -274,7 +274,7 @@ const scenes = {
     owner.boot()
     await stage.pass(20)
     owner.drain()
-    const hasCome = (): boolean => other.broker?.mqtt.sessions.sessions.has(queueClientId(queue)) === true
+    const hasCome = (): boolean => other.broker?.mqtt.sessions.held.has(queueClientId(queue)) === true
     for (let ms = 0; ms < 5000 && !hasCome(); ms++) await stage.world.clock.advance(1)
     stage.world.conditions.block(owner.nodeId, other.nodeId)
     publish()

@@ -215,7 +215,7 @@ export const stateScenes = {
 /** Drains `owner`, and blocks its traffic to `next` as soon as `next` has taken over the queue. */
 async function interruptMigration(stage: Stage, queue: string, owner: SimNode, next: SimNode): Promise<void> {
   owner.drain()
-  const hasArrived = (): boolean => next.broker?.mqtt.sessions.sessions.has(queueClientId(queue)) === true
+  const hasArrived = (): boolean => next.broker?.mqtt.sessions.held.has(queueClientId(queue)) === true
   for (let ms = 0; ms < 20_000 && !hasArrived(); ms++) await stage.world.clock.advance(1)
   stage.world.conditions.block(owner.nodeId, next.nodeId)
 }
