@@ -1,17 +1,12 @@
 import type { PeerChannel } from './ports/peer-transport.ts'
 
-/** Totals since the transport was created. */
-export interface MeshStats {
+/** Totals since the transport was created. Output is counted without handshakes, heartbeats and length prefixes. */
+export class MeshStats {
   /** Attempts to open a link or a connection. */
-  dials: number
-  dialsFailed: number
+  dials = 0
+  dialsFailed = 0
   /** Established links that went down, excluding those that this node closed on a membership change or its own shutdown. */
-  linksLost: number
-  readonly traffic: MeshTraffic
-}
-
-/** Counts a node's output on its links, without handshakes, heartbeats and length prefixes. */
-export class MeshTraffic {
+  linksLost = 0
   /** The frames to one peer in one event loop turn count as one write. */
   writes = 0
   readonly channels: Record<PeerChannel, { frames: number; bytes: number }> = {

@@ -14,7 +14,7 @@ import { streamCarrier } from './channel-carrier.ts'
 import { ChannelStream, nullListener } from './channel-stream.ts'
 import { channelProtocol, decodeHello, optionalChannel, peerChannels } from './hello-codec.ts'
 import type { MeshHost } from './mesh-host.ts'
-import { MeshTraffic, type MeshStats } from '../../core/mesh-stats.ts'
+import { MeshStats } from '../../core/mesh-stats.ts'
 import { HANDSHAKE_TIMEOUT_MS_MAX, PeerConnector } from './peer-connector.ts'
 import type { HelloFault } from './peer-connector.ts'
 import type { PeerLink, PeerLinkListener } from './peer-link.ts'
@@ -42,7 +42,7 @@ type FrameListener = (from: PeerAddress, frame: Uint8Array) => void
  * only the links, not the host or the socket server.
  */
 export class Libp2pPeerTransport implements PeerTransport {
-  readonly stats: MeshStats = { dials: 0, dialsFailed: 0, linksLost: 0, traffic: new MeshTraffic() }
+  readonly stats = new MeshStats()
   readonly #components: Libp2pPeerTransportComponents
   readonly #options: Libp2pPeerTransportOptions
   readonly #connectors = new Map<NodeId, PeerConnector>()
@@ -171,7 +171,7 @@ export class Libp2pPeerTransport implements PeerTransport {
       return false
     }
     if (!link.send(channel, frame, highWaterBytes)) return false
-    this.stats.traffic.countFrame(channel, frame.length)
+    this.stats.countFrame(channel, frame.length)
     if (!link.isFlushDue) this.#markDirty(link)
     return true
   }
@@ -186,7 +186,7 @@ export class Libp2pPeerTransport implements PeerTransport {
   ): boolean {
     const link = this.#connectors.get(nodeId)?.link
     if (link?.sendPiece(channel, head, source, start, end) !== true) return false
-    this.stats.traffic.countFrame(channel, end - start)
+    this.stats.countFrame(channel, end - start)
     if (!link.isFlushDue) this.#markDirty(link)
     return true
   }
@@ -232,7 +232,7 @@ export class Libp2pPeerTransport implements PeerTransport {
   readonly #flush = (): void => {
     const links = this.#dirty
     this.#dirty = []
-    this.stats.traffic.writes += links.length
+    this.stats.writes += links.length
     for (const link of links) link.flush()
   }
 

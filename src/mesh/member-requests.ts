@@ -15,59 +15,49 @@ import type { MeshHost } from './mesh-host.ts'
 
 const PROTOCOL = '/grapevine/question/1'
 
-interface Members {
-  peer(nodeId: NodeId): PeerAddress | undefined
+type Handler = Parameters<MemberRequests['serve']>[0]
+
+/** Registers the protocol with the host. Incoming requests are refused until `serve` is called. */
+export async function openMeshRequests(
+  host: MeshHost,
+  members: { peer(nodeId: NodeId): PeerAddress | undefined },
+): Promise<MemberRequests> {
+  let handler: Handler | undefined
+  await host.handle(PROTOCOL, stream => respond(stream, () => handler))
+  return {
+    serve(answer) {
+      handler = answer
+    },
+    async ask(nodeId, question) {
+      const peer = members.peer(nodeId)
+      if (peer === undefined) throw noResponseError(nodeId, 'no link to that node')
+      const signal = AbortSignal.timeout(limits.memberRequestTimeoutMs)
+      try {
+        const connection = await host.connect(peer, signal)
+        return await exchange(await connection.newStream(PROTOCOL, { signal }), question, signal)
+      } catch (error) {
+        throw noResponseError(nodeId, signal.aborted ? 'the request timed out' : errorMessage(error))
+      }
+    },
+  }
 }
 
-export class MeshRequests implements MemberRequests {
-  readonly #host: MeshHost
-  readonly #members: Members
-  #answer: ((question: Uint8Array) => Promise<Uint8Array>) | undefined
-
-  private constructor(host: MeshHost, members: Members) {
-    this.#host = host
-    this.#members = members
-  }
-
-  static async create(host: MeshHost, members: Members): Promise<MeshRequests> {
-    const questions = new MeshRequests(host, members)
-    await host.handle(PROTOCOL, stream => questions.#onStream(stream))
-    return questions
-  }
-
-  serve(answer: (question: Uint8Array) => Promise<Uint8Array>): void {
-    this.#answer = answer
-  }
-
-  async ask(nodeId: NodeId, question: Uint8Array): Promise<Uint8Array> {
-    const peer = this.#members.peer(nodeId)
-    if (peer === undefined) throw noResponseError(nodeId, 'no link to that node')
-    const signal = AbortSignal.timeout(limits.memberRequestTimeoutMs)
-    try {
-      const connection = await this.#host.connect(peer, signal)
-      return await exchange(await connection.newStream(PROTOCOL, { signal }), question, signal)
-    } catch (error) {
-      throw noResponseError(nodeId, signal.aborted ? 'the request timed out' : errorMessage(error))
-    }
-  }
-
-  #onStream(stream: Stream): void {
-    const channel = new ChannelStream(streamCarrier(stream), {
-      ...nullListener,
-      onFrame: question => {
-        const answer = this.#answer
-        if (answer === undefined) return channel.close('this node is not serving requests yet')
-        answer(question).then(
-          bytes => {
-            if (bytes.length > limits.peerFrameBytesMax) channel.close('the response is too large')
-            else channel.writer.push(bytes)
-            channel.writer.flush()
-          },
-          (error: unknown) => channel.close(errorMessage(error)),
-        )
-      },
-    })
-  }
+function respond(stream: Stream, handler: () => Handler | undefined): void {
+  const channel = new ChannelStream(streamCarrier(stream), {
+    ...nullListener,
+    onFrame: question => {
+      const answer = handler()
+      if (answer === undefined) return channel.close('this node is not serving requests yet')
+      answer(question).then(
+        bytes => {
+          if (bytes.length > limits.peerFrameBytesMax) channel.close('the response is too large')
+          else channel.writer.push(bytes)
+          channel.writer.flush()
+        },
+        (error: unknown) => channel.close(errorMessage(error)),
+      )
+    },
+  })
 }
 
 function exchange(stream: Stream, question: Uint8Array, signal: AbortSignal): Promise<Uint8Array> {

@@ -202,10 +202,7 @@ export async function createMeshHost<Pubsub>(options: MeshHostOptions<Pubsub>): 
         announceFilter: own => [...preferredAddresses.map(address => multiaddr(address)), ...own],
       },
       transports: [tcp({ backlog: limits.listenBacklog, dialOpts: DIAL_OPTIONS })],
-      connectionEncrypters: [
-        tlsEncrypter(peerId => gater.denyInboundEncryptedConnection(peerId)),
-        lazyNoise(),
-      ],
+      connectionEncrypters: [tlsEncrypter(peerId => gater.denyInboundEncryptedConnection(peerId)), lazyNoise],
       streamMuxers: [yamux()],
       connectionGater: gater,
       connectionManager: {

@@ -15,9 +15,9 @@ export function meshMetrics({ stats }: { readonly stats: Readonly<MeshStats> }):
     counter(
       'writes',
       'Writes to links, without heartbeats. The frames to one member in one event loop turn count as one.',
-      () => stats.traffic.writes,
+      () => stats.writes,
     ),
-    ...Object.entries(stats.traffic.channels).flatMap(([channel, sent]) => [
+    ...Object.entries(stats.channels).flatMap(([channel, sent]) => [
       counter(
         'sent_frames',
         'Frames sent to other members. Each QoS 0 publication counts as one.',

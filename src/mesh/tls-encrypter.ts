@@ -5,8 +5,8 @@
  * Certificates are not verified. After the TLS handshake, each end proves its peer id by signing the session's channel
  * binding (RFC 9266) with its host key.
  */
-import { createSecureContext, connect, TLSSocket } from 'node:tls'
-import type { SecureContext } from 'node:tls'
+import { generateKeyPairSync } from 'node:crypto'
+import { createSecureContext, connect, TLSSocket, type SecureContext } from 'node:tls'
 import { Socket } from 'node:net'
 import { once } from 'node:events'
 import { Duplex } from 'node:stream'
@@ -20,7 +20,7 @@ import type {
 } from '@libp2p/interface'
 import { peerIdFromPublicKey } from '@libp2p/peer-id'
 import { LeanMuxer, MUXER_PROTOCOL } from './lean-muxer.ts'
-import { throwawayCertificate } from './throwaway-certificate.ts'
+import { signCertificate } from './sign-certificate.ts'
 
 const PROTOCOL = '/grapevine/tls/1'
 const LABEL = 'EXPORTER-Channel-Binding'
@@ -28,6 +28,7 @@ const BINDING_BYTES = 32
 const KEY_BYTES = 32
 const SIGNATURE_BYTES = 64
 const CONFIRMATION_BYTE = Uint8Array.of(1)
+const FOREVER = [new Date('2000-01-01T00:00:00Z'), new Date('9999-12-31T23:59:59Z')] as const
 
 type End = 'caller' | 'called'
 
@@ -72,6 +73,18 @@ export function tlsEncrypter(
       secureOutbound: (connection, options) => secure(connection, 'caller', options),
       secureInbound: (connection, options) => secure(connection, 'called', options),
     }
+  }
+}
+
+/** Generates a PEM key and a self-signed certificate. TLS requires one, but peers do not verify it. */
+function throwawayCertificate(): { readonly key: string; readonly cert: string } {
+  const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
+  return {
+    key: privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(),
+    cert: signCertificate(
+      { subject: 'grapevine', issuer: 'grapevine', publicKey, validity: FOREVER },
+      privateKey,
+    ),
   }
 }
 

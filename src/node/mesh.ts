@@ -1,4 +1,4 @@
-import { MeshTraffic, type MeshStats } from '../../core/mesh-stats.ts'
+import { MeshStats } from '../../core/mesh-stats.ts'
 import { PeerCapabilities } from '../../core/capabilities.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Gossip } from '../../core/ports/gossip.ts'
@@ -32,7 +32,7 @@ export function standaloneMesh(): Mesh {
       disconnect: () => undefined,
       close: () => Promise.resolve(),
     },
-    stats: { dials: 0, dialsFailed: 0, linksLost: 0, traffic: new MeshTraffic() },
+    stats: new MeshStats(),
     gossip: { publish: () => true, onMessage: () => undefined },
     questions: {
       ask: nodeId =>

@@ -1,20 +1,21 @@
 import assert from 'node:assert/strict'
-import { MeshRequests } from '../../src/mesh/member-requests.ts'
+import type { MemberRequests } from '../../core/ports/member-requests.ts'
+import { openMeshRequests } from '../../src/mesh/member-requests.ts'
 import { linkAll, MeshHarness, type MeshNode } from './mesh-harness.ts'
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
 
-describe('MeshRequests', () => {
+describe('openMeshRequests', () => {
   let harness: MeshHarness
   let asking: MeshNode
   let asked: MeshNode
-  let questions: MeshRequests
+  let questions: MemberRequests
 
   beforeEach(async () => {
     harness = new MeshHarness()
     asking = await harness.node()
     asked = await harness.node()
-    questions = await MeshRequests.create(asking.host, asking.transport)
+    questions = await openMeshRequests(asking.host, asking.transport)
   })
 
   afterEach(async () => {
@@ -22,7 +23,7 @@ describe('MeshRequests', () => {
   })
 
   it('delivers each request to the named member and returns large responses', async () => {
-    const other = await MeshRequests.create(asked.host, asked.transport)
+    const other = await openMeshRequests(asked.host, asked.transport)
     other.serve(question => Promise.resolve(Buffer.from(text(question).repeat(100_000))))
     await linkAll(harness, [asking, asked])
     const answers = await Promise.all(
@@ -44,7 +45,7 @@ describe('MeshRequests', () => {
     await linkAll(harness, [asking, asked])
     await assert.rejects(questions.ask('node-7', Buffer.from('?')), fault(/node-7 .*no link/))
     await assert.rejects(questions.ask('node-1', Buffer.from('?')), fault(/node-1 .*protocol/i))
-    const other = await MeshRequests.create(asked.host, asked.transport)
+    const other = await openMeshRequests(asked.host, asked.transport)
     other.serve(() => Promise.reject(new Error('no')))
     await assert.rejects(questions.ask('node-1', Buffer.from('?')), fault(/node-1/))
     assert.ok(asking.transport.isUp('node-1'), 'the link stays')

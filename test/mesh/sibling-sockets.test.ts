@@ -3,7 +3,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { NodeId } from '../../core/ids.ts'
-import { MeshRequests } from '../../src/mesh/member-requests.ts'
+import { openMeshRequests } from '../../src/mesh/member-requests.ts'
 import { SiblingSockets, type SiblingOptions } from '../../src/mesh/sibling-sockets.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
 import { peerTransportContract } from '../contract/peer-transport-contract.ts'
@@ -78,7 +78,7 @@ describe('Libp2pPeerTransport between nodes on one machine', () => {
     it('do not prevent admin requests, which need libp2p, between siblings', async () => {
       const [a, b] = [await harness.sibling('node-0'), await harness.sibling('node-1')]
       const [asking, answering] = await Promise.all(
-        [a, b].map(({ host, transport }) => MeshRequests.create(host, transport)),
+        [a, b].map(({ host, transport }) => openMeshRequests(host, transport)),
       )
       answering?.serve(question => Promise.resolve(question.toReversed()))
       await linkAll(harness, [a, b])

@@ -4,7 +4,7 @@ import type { NodeConfig } from '../../config/schema.ts'
 import type { Store } from '../../../core/ports/storage/store.ts'
 import { generateHostKey, openHostKey } from '../../mesh/host-key.ts'
 import { Libp2pPeerTransport } from '../../mesh/libp2p-peer-transport.ts'
-import { MeshRequests } from '../../mesh/member-requests.ts'
+import { openMeshRequests } from '../../mesh/member-requests.ts'
 import { createMeshHost } from '../../mesh/mesh-host.ts'
 import { SiblingSockets, type SiblingOptions } from '../../mesh/sibling-sockets.ts'
 import type { Mesh } from '../mesh.ts'
@@ -46,7 +46,7 @@ export async function openMesh(
       transport,
       stats: transport.stats,
       gossip: new GossipsubGossip(host.pubsub, cluster),
-      questions: await MeshRequests.create(host, transport),
+      questions: await openMeshRequests(host, transport),
       close: async () => {
         await transport.close()
         await siblings?.close()
