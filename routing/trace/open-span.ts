@@ -1,13 +1,8 @@
-import type { NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type { FinishedSpan, SpanAttributes, SpanEvent, TraceContext } from '../../core/ports/tracing.ts'
 
-export interface SpanStart {
-  readonly name: FinishedSpan['name']
-  readonly nodeId: NodeId
+export interface SpanStart extends Pick<FinishedSpan, 'name' | 'nodeId' | 'parentSpanId' | 'attributes'> {
   readonly context: TraceContext
-  readonly parentSpanId: string | undefined
-  readonly attributes: SpanAttributes
 }
 
 /** A span in progress. Calls after `end` are ignored. */

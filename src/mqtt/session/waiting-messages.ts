@@ -4,18 +4,14 @@
  */
 import { PositionSet } from '../../../core/collections/position-set.ts'
 import { limits } from '../../../core/limits.ts'
-import type { SharedTarget } from '../../../core/ports/routing.ts'
-import type { StoredQueueEntry, UnloadedMessages } from '../../../core/ports/storage/session-journal.ts'
+import type {
+  QueuedRecord,
+  StoredQueueEntry,
+  UnloadedMessages,
+} from '../../../core/ports/storage/session-journal.ts'
 import { queuedBytes, type Publication } from '../../../core/publication.ts'
-import type { QoS } from '../../../core/qos.ts'
 
-export interface QueuedMessage {
-  readonly position: number
-  readonly qos: QoS
-  readonly retain: boolean
-  readonly subscriptionIdentifiers: readonly number[]
-  /** The shared subscription that delivered the message, if any. */
-  readonly target?: SharedTarget | undefined
+export interface QueuedMessage extends Omit<QueuedRecord, 'publication'> {
   /** Undefined after PUBREC, when only the rest of the QoS 2 exchange remains. */
   publication: Publication | undefined
   /** True if the message may have been sent before, so that DUP is set [MQTT-3.3.1-1]. */
