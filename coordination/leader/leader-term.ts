@@ -21,7 +21,7 @@ type TermContext = Pick<CoordinationContext, 'store' | 'clock' | 'random' | 'key
 export const PAGE_SIZE = 60
 
 /** Thrown by `LeaderTerm`'s methods once the term has ended. */
-export class TermOver extends Error {}
+class TermOver extends Error {}
 
 export class LeaderTerm {
   readonly number: number
