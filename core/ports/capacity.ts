@@ -31,14 +31,3 @@ export interface Resources {
   /** Resolves to the free space on the data directory's file system, or to undefined if it cannot be measured. */
   freeDiskBytes(): Promise<number | undefined>
 }
-
-export const unlimitedCapacity: Capacity = {
-  isFull: false,
-  lacksHeadroom: false,
-  isCritical: false,
-  isDepleted: false,
-  isDiskDepleted: false,
-  isReserveSpent: false,
-  isExhausted: false,
-  shortage: undefined,
-}

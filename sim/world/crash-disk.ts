@@ -16,7 +16,7 @@ import type {
   WriteTrailer,
 } from '../../core/ports/storage/store.ts'
 import { CommitProgress } from '../../src/storage/commit-progress.ts'
-import { MemoryStore } from '../../src/storage/memory-store.ts'
+import { MemoryStore } from '../ports/memory-store.ts'
 import { DAMAGE_PREFIX, isSealed } from '../../src/storage/integrity/row-kinds.ts'
 import { Volume } from './volume.ts'
 

@@ -4,7 +4,7 @@ import { observeRevisions } from '../../coordination/store/observed-store.ts'
 import { decodeOwnership } from '../../coordination/records/session-record.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import type { FencingToken } from '../../core/ids.ts'
-import { MemoryStore } from '../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../sim/ports/memory-store.ts'
 import { Claimant, keys, Rig } from './support/claims-rig.ts'
 
 describe('synchronous session claims in an in-process coordination store', () => {

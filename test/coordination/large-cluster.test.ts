@@ -6,7 +6,7 @@ import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { limits } from '../../core/limits.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import { MemoryStore } from '../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../sim/ports/memory-store.ts'
 
 describe('Coordination in a cluster of the largest supported size', () => {
   it('names a worker of every machine in a handoff request', () => {

@@ -10,7 +10,7 @@ import {
   type SavedSettings,
 } from '../../src/managed-etcd/recovered-settings.ts'
 import { ruleSetting } from '../../src/rules/rule-setting.ts'
-import { MemoryStore } from '../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../sim/ports/memory-store.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
 import { SystemRandom } from '../../src/system/system-random.ts'
 

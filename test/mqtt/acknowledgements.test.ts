@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { limits } from '../../core/limits.ts'
 import { BACKPRESSURE_TIMEOUT_MS } from '../../src/mqtt/session/slow-subscribers.ts'
-import { MemoryStore } from '../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../sim/ports/memory-store.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'
 import { wantRemotely } from '../support/remote-filters.ts'
 

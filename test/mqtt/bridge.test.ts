@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { IConnectPacket } from 'mqtt-packet'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import { MemoryStore } from '../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../sim/ports/memory-store.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'
 import type { MemoryClient } from './support/memory-stream.ts'
 

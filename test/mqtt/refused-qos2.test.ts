@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import type { IPublishPacket } from 'mqtt-packet'
 import { ClientRules } from '../../src/auth/client-rules.ts'
 import { reason } from '../../src/mqtt/reason-codes.ts'
-import { MemoryStore } from '../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../sim/ports/memory-store.ts'
 import type { MemoryClient } from './support/memory-stream.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'
 

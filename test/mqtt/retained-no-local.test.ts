@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { decodePublish, encodePublish, stampPublish } from '../../routing/wire/forward-codec.ts'
 import type { RetainedEntry } from '../../core/ports/retained.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import { MemoryStore } from '../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../sim/ports/memory-store.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'
 
 /** Returns the entry as another node receives it. */

@@ -4,7 +4,7 @@ import { fillTemplate } from '../../core/subscription-template.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { parseConfig } from '../../src/config/parse-config.ts'
 import type { MqttOptions } from '../../src/mqtt/mqtt-options.ts'
-import { MemoryStore } from '../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../sim/ports/memory-store.ts'
 import type { MemoryClient } from './support/memory-stream.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'
 

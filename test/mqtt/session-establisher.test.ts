@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import type { IConnectPacket } from 'mqtt-packet'
 import type { ClaimRequest } from '../../core/ports/session-ownership.ts'
 import type { WillRecord } from '../../core/ports/storage/session-journal.ts'
-import { MemoryStore } from '../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../sim/ports/memory-store.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'
 
 const kept = (sessionExpiryInterval: number): Partial<IConnectPacket> => ({

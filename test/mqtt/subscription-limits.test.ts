@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import type { ISubscribePacket, IUnsubscribePacket } from 'mqtt-packet'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import type { MqttOptions } from '../../src/mqtt/mqtt-options.ts'
-import { MemoryStore } from '../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../sim/ports/memory-store.ts'
 import type { MemoryClient } from './support/memory-stream.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'
 

@@ -9,7 +9,7 @@ import { lateMessageOf } from '../../src/queues/partition/dead-letter.ts'
 import { OverlappingSubscriptions } from '../../src/mqtt/session/overlapping-subscriptions.ts'
 import { QueueDispatcher } from '../../src/queues/partition/queue-dispatcher.ts'
 import { QueueSession } from '../../src/queues/partition/queue-session.ts'
-import { MemoryStore } from '../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../sim/ports/memory-store.ts'
 import { defaultOptions, MqttHarness } from '../mqtt/support/mqtt-harness.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 

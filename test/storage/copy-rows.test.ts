@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { CheckedStore } from '../../src/storage/integrity/checked-store.ts'
 import { copyRows, type FetchRows } from '../../src/storage/integrity/copy-rows.ts'
-import { MemoryStore } from '../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../sim/ports/memory-store.ts'
 import { allocate, seal } from '../../src/storage/record-seal.ts'
 
 const KEY = 'outbox/b/1'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { JournalWriter } from '../../src/storage/journal-writer.ts'
-import { MemoryStore } from '../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../sim/ports/memory-store.ts'
 import { allocate, seal } from '../../src/storage/record-seal.ts'
 import { StoreSeenJournal } from '../../src/storage/store-seen-journal.ts'
 

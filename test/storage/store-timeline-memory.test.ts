@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { JournalWriter } from '../../src/storage/journal-writer.ts'
-import { MemoryStore } from '../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../sim/ports/memory-store.ts'
 import { allocate, seal } from '../../src/storage/record-seal.ts'
 import { StoreTimelineMemory } from '../../src/storage/store-timeline-memory.ts'
 

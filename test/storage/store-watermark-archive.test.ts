@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { limits } from '../../core/limits.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import { MemoryStore } from '../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../sim/ports/memory-store.ts'
 import { loaded, session } from '../contract/session-journal-contract.ts'
 import { sessionJournal } from './harnesses.ts'
 

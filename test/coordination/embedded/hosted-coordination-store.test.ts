@@ -8,7 +8,7 @@ import { HostedCoordinationStore } from '../../../coordination/embedded/hosted-c
 import { hostStore } from '../../../coordination/embedded/store-host.ts'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
-import { MemoryStore } from '../../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../../sim/ports/memory-store.ts'
 import { SystemClock } from '../../../src/system/system-clock.ts'
 import { coordinationStoreContract } from '../../contract/coordination-store-contract.ts'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Store } from '../../../core/ports/storage/store.ts'
 import { JournalWriter } from '../../../src/storage/journal-writer.ts'
-import { MemoryStore } from '../../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../../sim/ports/memory-store.ts'
 import { StoreTimelineMemory } from '../../../src/storage/store-timeline-memory.ts'
 import { MqttHarness } from '../support/mqtt-harness.ts'
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { MemoryStore } from '../../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../../sim/ports/memory-store.ts'
 import { clientPrefix, queuedKey } from '../../../src/storage/session-keys.ts'
 import type { MqttOptions } from '../../../src/mqtt/mqtt-options.ts'
 import type { MemoryClient } from '../support/memory-stream.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { limits } from '../../../core/limits.ts'
-import { MemoryStore } from '../../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../../sim/ports/memory-store.ts'
 import { PacedStore } from '../../../src/storage/paced-store.ts'
 import { MqttHarness } from '../support/mqtt-harness.ts'
 

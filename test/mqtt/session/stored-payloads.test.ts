@@ -3,7 +3,7 @@ import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import { StoredPayloads } from '../../../src/mqtt/retained/stored-payloads.ts'
 import { JournalWriter } from '../../../src/storage/journal-writer.ts'
-import { MemoryStore } from '../../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../../sim/ports/memory-store.ts'
 import { StoreRetainedJournal } from '../../../src/storage/store-retained-journal.ts'
 import { silentLogger } from '../../support/silent-logger.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
-import { MemoryStore } from '../../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../../sim/ports/memory-store.ts'
 import { MqttHarness } from '../support/mqtt-harness.ts'
 
 const DELAY_MS = 5000

@@ -1,5 +1,5 @@
 import { TopicTreeRetainedIndex } from '../../../routing/retained/retained-index.ts'
-import { unlimitedCapacity } from '../../../core/ports/capacity.ts'
+import { unlimitedCapacity } from '../../../sim/ports/unlimited-capacity.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { LogFields } from '../../../core/ports/logger.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'

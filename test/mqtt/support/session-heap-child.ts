@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import type { WatermarkRecord } from '../../../core/ports/storage/watermark-archive.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
-import { MemoryStore } from '../../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../../sim/ports/memory-store.ts'
 import { session, subscription } from '../../contract/session-journal-contract.ts'
 import { sessionJournal } from '../../storage/harnesses.ts'
 import { MqttHarness } from './mqtt-harness.ts'

@@ -6,7 +6,7 @@ import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import type { MemberReplica } from '../../../core/ports/membership.ts'
 import type { HostedReplica } from '../../../core/ports/replication/store-replication.ts'
 import { ReplicaCleanup } from '../../../src/node/replication/replica-cleanup.ts'
-import { MemoryStore } from '../../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../../sim/ports/memory-store.ts'
 import { LEASE_TTL_MS, SimCluster, SimDisk, type SimNode } from '../../coordination/support/sim-cluster.ts'
 import { silentLogger } from '../../support/silent-logger.ts'
 

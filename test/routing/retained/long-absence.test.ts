@@ -9,7 +9,7 @@ import {
   union,
 } from '../../../core/retained/retained-coverage.ts'
 import { JournalWriter } from '../../../src/storage/journal-writer.ts'
-import { MemoryStore } from '../../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../../sim/ports/memory-store.ts'
 import { StoreRetainedJournal } from '../../../src/storage/store-retained-journal.ts'
 import { FaultFreeMesh } from '../../support/simulated/fault-free-mesh.ts'
 import { DIGEST_MS, meet, NOW_MS, RetainedNode } from '../support/retained-node.ts'

@@ -6,7 +6,7 @@ import type { Acceptance, LocalSubscription, RemoteGroup } from '../../../core/p
 import type { Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { JournalWriter } from '../../../src/storage/journal-writer.ts'
-import { MemoryStore } from '../../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../../sim/ports/memory-store.ts'
 import { StoreOutboxJournal } from '../../../src/storage/store-outbox-journal.ts'
 import { StoreSeenJournal } from '../../../src/storage/store-seen-journal.ts'
 import { PlainPacketDecoder } from '../../../src/mqtt/wire/plain-packet-decoder.ts'
@@ -23,7 +23,7 @@ import type { SimDisk } from '../../support/simulated/sim-store.ts'
 import type { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import type { LogFields } from '../../../core/ports/logger.ts'
 import { Timeline } from '../../../core/timeline.ts'
-import { unlimitedCapacity } from '../../../core/ports/capacity.ts'
+import { unlimitedCapacity } from '../../../sim/ports/unlimited-capacity.ts'
 import { silentLogger } from '../../support/silent-logger.ts'
 
 /** An acceptance that counts unsettled `expect` calls and records the journal sequence to await. */

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { MemoryStore } from '../../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../../sim/ports/memory-store.ts'
 import { ReplicaResync } from '../../../src/storage/replication/replica-resync.ts'
 import { fingerprint } from '../../../src/storage/replication/replicated-keys.ts'
 

@@ -15,7 +15,7 @@ import {
   encodeState,
 } from '../../../src/storage/replication/replication-frames.ts'
 import { Replica } from '../../../src/storage/replication/replica.ts'
-import { MemoryStore } from '../../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../../sim/ports/memory-store.ts'
 
 const SEED = 20_261_225
 

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../core/ports/clock.ts'
-import { MemoryStore } from '../../../src/storage/memory-store.ts'
+import { MemoryStore } from '../../../sim/ports/memory-store.ts'
 
 /** Time a simulated disk takes for a write, ms. */
 const WRITE_MS = 1

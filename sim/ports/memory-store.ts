@@ -2,7 +2,7 @@ import { oncePerTurn } from '../../core/once-per-turn.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Store, StoreOperation, StorePage } from '../../core/ports/storage/store.ts'
 import { compareUtf8 } from '../../core/key-ranges.ts'
-import { SequencedStore } from './commit-progress.ts'
+import { SequencedStore } from '../../src/storage/commit-progress.ts'
 
 interface MemoryStoreOptions {
   /** Appended batches are committed in a task passed to `clock.defer`. */
