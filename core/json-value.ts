@@ -17,3 +17,11 @@ export function isObject(value: unknown): value is Fields {
 export function isMapping(value: unknown): value is Fields {
   return isObject(value) && !Array.isArray(value)
 }
+
+export function isDeeperThan(value: unknown, levels: number): boolean {
+  if (!isObject(value)) return false
+  if (levels === 0) return true
+  for (const inner of Array.isArray(value) ? value : Object.values(value))
+    if (isDeeperThan(inner, levels - 1)) return true
+  return false
+}

@@ -2,6 +2,7 @@
 import type { Socket } from 'node:net'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { isDeeperThan } from '../../core/json-value.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { AdminError, refuse } from './admin-error.ts'
 
@@ -72,9 +73,4 @@ export function rawErrorResponse(status: number, message: string): string {
     `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\nConnection: close\r\n` +
     `Content-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`
   )
-}
-
-function isDeeperThan(value: unknown, levels: number): boolean {
-  if (typeof value !== 'object' || value === null) return false
-  return levels === 0 || Object.values(value).some(inner => isDeeperThan(inner, levels - 1))
 }

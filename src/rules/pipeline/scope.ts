@@ -1,5 +1,6 @@
 /** The variables that expressions read. Each is computed on first use, so a condition on the topic never parses the payload. */
 import { isUtf8 } from 'node:buffer'
+import { isDeeperThan } from '../../../core/json-value.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { propertiesOf } from '../../mqtt/wire/message-properties.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'
@@ -155,7 +156,7 @@ function parseJson(text: string): unknown {
     // The parser's message quotes the payload, which must stay out of logs.
     throw new Error('the payload is not JSON')
   }
-  if (text.length > 2 * JSON_DEPTH_MAX && isDeeperThan(JSON_DEPTH_MAX, value))
+  if (text.length > 2 * JSON_DEPTH_MAX && isDeeperThan(value, JSON_DEPTH_MAX))
     throw new Error(`the payload is nested more than ${JSON_DEPTH_MAX} levels deep`)
   return value
 }
@@ -168,12 +169,4 @@ function withMaps(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withMaps)
   if (!isPlainObject(value)) return value
   return new Map(Object.entries(value).map(([name, inner]) => [name, withMaps(inner)]))
-}
-
-function isDeeperThan(depth: number, value: unknown): boolean {
-  if (typeof value !== 'object' || value === null) return false
-  if (depth === 0) return true
-  for (const inner of Array.isArray(value) ? value : Object.values(value))
-    if (isDeeperThan(depth - 1, inner)) return true
-  return false
 }
