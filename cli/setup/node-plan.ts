@@ -1,13 +1,13 @@
 /** Derives a node's configuration from the cluster token and the flags. Writes nothing. */
 import { lookup } from 'node:dns/promises'
-import { once } from 'node:events'
-import { createServer, isIPv4, isIPv6 } from 'node:net'
+import { isIPv4, isIPv6 } from 'node:net'
 import { join, resolve } from 'node:path'
 import { GrapevineError } from '../../core/errors.ts'
 import { parseVoter, votersOf } from '../../src/config/etcd-voters.ts'
 import { loadConfig } from '../../src/config/load-config.ts'
 import type { NodeConfig } from '../../src/config/schema.ts'
 import { bindHost } from '../../src/managed-etcd/voter-ports.ts'
+import { reservePort } from '../../src/workers/reserve-port.ts'
 import { UsageError } from '../errors.ts'
 import type { ClusterToken } from './cluster-token.ts'
 import { copySettings, readSettings, type CopiedSettings } from './copied-settings.ts'
@@ -163,11 +163,8 @@ async function listenHost(nodeId: string, host: string): Promise<string> {
 }
 
 function isLocal(address: string): Promise<boolean> {
-  const server = createServer().listen(0, address)
-  return once(server, 'listening')
-    .then(
-      () => true,
-      () => false,
-    )
-    .finally(() => server.close())
+  return reservePort(address, 0).then(
+    () => true,
+    () => false,
+  )
 }
