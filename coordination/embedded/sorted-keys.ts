@@ -1,3 +1,5 @@
+import { compareUtf8 } from '../../core/key-ranges.ts'
+
 const BLOCK_KEYS_MAX = 128
 const SURROGATE = /[\ud800-\udfff]/
 
@@ -74,8 +76,4 @@ function lowerBound(block: readonly string[], key: string): number {
     else high = middle
   }
   return low
-}
-
-function compareUtf8(a: string, b: string): number {
-  return Buffer.compare(Buffer.from(a), Buffer.from(b))
 }
