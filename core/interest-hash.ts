@@ -26,6 +26,13 @@ export function mix32(value: number): number {
   return x ^ (x >>> 16)
 }
 
+/** An unsigned 32-bit hash: FNV-1a over the UTF-16 code units, mixed so that the low bits depend on all the others. */
+export function hashText(text: string, seed = 0x811c9dc5): number {
+  let hash = seed
+  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
+  return mix32(hash) >>> 0
+}
+
 /** Returns the contribution of a set position to its segment's checksum, modulo 2^32. */
 export function positionChecksum(position: number): number {
   return mix32(position + 0x9e3779b9)

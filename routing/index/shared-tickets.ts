@@ -5,7 +5,7 @@
  * available members make the same choice.
  */
 import type { NodeId } from '../../core/ids.ts'
-import { mix32 } from '../../core/interest-hash.ts'
+import { hashText } from '../../core/interest-hash.ts'
 import type { Random } from '../../core/ports/random.ts'
 import type { Publication } from '../../core/publication.ts'
 import { keyInPublisher } from '../../core/shared-members.ts'
@@ -32,7 +32,7 @@ export class SharedTickets {
   /** Like `draw`, but also returns undefined for the `random` strategy. */
   predict({ topic, publisher, publisherKey }: Publication): number | undefined {
     if (this.strategy === 'sticky') return publisherKey ?? keyOfPublisher(publisher)
-    return this.strategy === 'hash-topic' ? keyOf(topic) : undefined
+    return this.strategy === 'hash-topic' ? hashText(topic) : undefined
   }
 
   /** For `sticky`, attaches the hash of the client id, because the receiving node is not always sent the id itself. */
@@ -43,17 +43,10 @@ export class SharedTickets {
 
 /** Chooses a node for a key whose own node cannot take it. Removing a candidate moves only that candidate's keys (rendezvous hashing). */
 export function fallbackNode(ticket: number, candidates: readonly NodeId[]): NodeId | undefined {
-  const scores = candidates.map(nodeId => keyOf(nodeId, ticket))
+  const scores = candidates.map(nodeId => hashText(nodeId, ticket))
   return candidates[scores.indexOf(Math.max(...scores))]
 }
 
 function keyOfPublisher(publisher: string): number {
-  return keyInPublisher(publisher) ?? keyOf(publisher)
-}
-
-/** A 32-bit hash: FNV-1a over UTF-16 units, then the MurmurHash3 finalizer to mix the low bits, which select the member by modulo. */
-function keyOf(text: string, seed = 0x811c9dc5): number {
-  let value = seed
-  for (let i = 0; i < text.length; i++) value = Math.imul(value ^ text.charCodeAt(i), 0x01000193)
-  return mix32(value) >>> 0
+  return keyInPublisher(publisher) ?? hashText(publisher)
 }
