@@ -2,6 +2,7 @@
  * Parses the two SCRAM client messages (RFC 5802 section 7), without verifying the nonce or proof. Parsing is strict: valid UTF-8
  * without NUL, attributes in grammar order, canonical base64. A string result is an error message for the log.
  */
+import { isUtf8 } from 'node:buffer'
 import { fromBase64, SCRAM_KEY_BYTES } from './scram-verifier.ts'
 
 /** Maximum size of a client message, which also bounds the state kept for an exchange. */
@@ -71,13 +72,9 @@ export function parseClientFinal(data: Uint8Array): ClientFinalMessage | string 
 }
 
 function messageText(data: Uint8Array): string | undefined {
-  if (data.length > SCRAM_MESSAGE_BYTES_MAX || data.includes(0)) return undefined
-  try {
-    // A byte order mark is kept, because the AuthMessage covers the exact bytes sent.
-    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(data)
-  } catch {
-    return undefined
-  }
+  if (data.length > SCRAM_MESSAGE_BYTES_MAX || data.includes(0) || !isUtf8(data)) return undefined
+  // Unlike `TextDecoder`, this keeps a byte order mark: the AuthMessage covers the exact bytes sent.
+  return Buffer.from(data).toString()
 }
 
 function unescapedName(attribute: string, prefix: string): string | undefined {
