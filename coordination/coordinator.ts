@@ -250,7 +250,7 @@ export class Coordinator {
     await this.presence.join(described, current, this.#options.leaseTtlMs)
     this.#isPending = this.#registration.description?.isPending === true
     if (this.#isPending) this.leadership.resign('pending')
-    this.ownership.claims.start(this.incarnation, this.epoch.current)
+    this.ownership.claims.start(this.incarnation, this.epoch.current, this.#registration.dirAgeMs)
     this.peerLeases.start(this.incarnation)
     this.epoch.start()
     await this.#membership.start(this.#registration.key)

@@ -305,7 +305,7 @@ export const limits = {
   claimsWaitingMax: 250_000,
   /** Queued ownership releases; a release beyond it leaves its record to the next claim or scan (PROTOCOL 4.5). */
   releasesWaitingMax: 250_000,
-  /** Pause before each scan for the session records that name this node but have no session (PROTOCOL 4.5). */
+  /** Pause between scans for the session records that name this node but have no session (PROTOCOL 4.5). */
   ownRecordScanIntervalMs: 86_400_000,
   /** Size of a control frame on the `session` channel, such as a request for a session; a longer one closes the link. */
   sessionFrameBytesMax: 4096,

@@ -16,6 +16,8 @@ import { decodeOwnership, type StoredOwnership } from '../records/session-record
 const PAUSE_PER_RECORD_MS = 2
 const PAUSE_PER_BUCKET_MS = 50
 const RETRY_MS = 60_000
+/** Applies however old the data directory is, because its contents may have been replaced by an outdated copy. */
+const FIRST_PASS_DELAY_MS_MIN = 3_600_000
 
 interface ScanContext extends Pick<CoordinationContext, 'store' | 'clock' | 'random' | 'keys' | 'nodeId'> {
   readonly memberCount: () => number
@@ -34,9 +36,13 @@ export class OwnRecordScan {
     this.#context = context
   }
 
-  /** The first pass waits too, so that a node that was started on the wrong data directory can still return to the right one. */
-  start(): void {
-    if (this.#timer === undefined) this.#schedulePass()
+  /**
+   * The first pass waits too, so that a node that was started on the wrong data directory can still return to the right one. The time since
+   * the node began to use this directory counts, or a node that restarts every day would never scan.
+   */
+  start(dirAgeMs: number): void {
+    const delayMs = Math.max(FIRST_PASS_DELAY_MS_MIN, limits.ownRecordScanIntervalMs - dirAgeMs)
+    if (this.#timer === undefined) this.#schedulePass(delayMs)
   }
 
   stop(): void {
@@ -45,10 +51,10 @@ export class OwnRecordScan {
   }
 
   /** A pass begins at a random bucket, because it can take longer than the node runs. */
-  #schedulePass(): void {
+  #schedulePass(delayMs: number): void {
     const { clock, random } = this.#context
     const begin = (): void => void this.#read(random.uint32() % SESSION_BUCKETS, SESSION_BUCKETS)
-    this.#timer = clock.schedule(limits.ownRecordScanIntervalMs, begin)
+    this.#timer = clock.schedule(delayMs, begin)
   }
 
   async #read(bucket: number, bucketsLeft: number): Promise<void> {
@@ -66,7 +72,7 @@ export class OwnRecordScan {
     }
     if (bucketsLeft === 1) {
       onPassEnd()
-      return this.#schedulePass()
+      return this.#schedulePass(limits.ownRecordScanIntervalMs)
     }
     const pauseMs = memberCount() * (PAUSE_PER_BUCKET_MS + PAUSE_PER_RECORD_MS * page.entries.length)
     this.#timer = clock.schedule(

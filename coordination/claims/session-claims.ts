@@ -142,9 +142,9 @@ export class SessionClaims {
     )
   }
 
-  start(incarnation: Incarnation, epoch: number): void {
+  start(incarnation: Incarnation, epoch: number, dirAgeMs = 0): void {
     this.#self = { incarnation, epoch }
-    this.#scan.start()
+    this.#scan.start(dirAgeMs)
   }
 
   onMembersChanged(): void {

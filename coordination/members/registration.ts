@@ -51,6 +51,7 @@ export class Registration {
   #claimRevision = 0
   /** First of this node's consecutive incarnations on this data directory; 0 without a data directory. */
   #sameDirSince: Incarnation = 0
+  #sameDirSinceMs = 0
   /** Incarnations of this node up to and including this number are recorded as ended; see `IncarnationRecord.overUpTo`. */
   #overUpTo: Incarnation = 0
   /** See `IncarnationRecord.protocolLevel`. */
@@ -71,6 +72,11 @@ export class Registration {
   /** This process's incarnation; 0 before it is allocated. */
   get incarnation(): Incarnation {
     return this.#incarnation
+  }
+
+  /** How long ago this node began to use its data directory, including downtime. Valid once the incarnation is allocated. */
+  get dirAgeMs(): number {
+    return Math.max(0, this.#context.clock.wallNow() - this.#sameDirSinceMs)
   }
 
   get key(): string {
@@ -269,6 +275,7 @@ export class Registration {
     return {
       dataDirId,
       lockId,
+      sameDirSinceMs: this.#sameDirSinceMs,
       addresses: this.#description?.addresses,
       protocolLevel: this.#protocolLevel,
       ...this.#pendingMarks,
@@ -294,7 +301,7 @@ export class Registration {
   }
 
   async #claimIncarnation(epoch: number): Promise<void> {
-    const { store, keys, nodeId, random, dataDirId } = this.#context
+    const { store, keys, nodeId, clock, random, dataDirId } = this.#context
     const key = keys.incarnation(nodeId)
     const before = (await store.get(key)).entry ?? (await this.#restoreKey())
     const previous = before && decodeIncarnation(before, epoch)
@@ -302,6 +309,7 @@ export class Registration {
     this.#protocolLevel = (isPromoted ? previous : this.#description)?.protocolLevel
     const isSameDir = previous !== undefined && usedSameDirectory(this.#context, previous)
     const sameDirSince = isSameDir ? previous.sameDirSince : undefined
+    this.#sameDirSinceMs = (isSameDir ? previous.sameDirSinceMs : undefined) ?? clock.wallNow()
     await this.#decidePending(previous, isSameDir)
     const nonce = newNonce(random)
     const overUpTo = previous?.overUpTo ?? 0

@@ -17,6 +17,8 @@ export interface IncarnationRecord {
   readonly addresses?: readonly string[] | undefined
   /** First of the consecutive incarnations on `dataDirId`; a promoted replica counts as the same directory. Default: this incarnation. */
   readonly sameDirSince?: Incarnation | undefined
+  /** When the node began to use this data directory, in ms by its wall clock. Only the node writes it; if it is missing, the next start counts. */
+  readonly sameDirSinceMs?: number | undefined
   /** Incarnations up to and including this number have ended, for example because the node was drained or its data was imported. */
   readonly overUpTo?: Incarnation | undefined
   /** True if the node was retired: other nodes keep no messages for it until it rejoins. See `known-nodes.ts`. */
@@ -56,7 +58,7 @@ export type StoredIncarnation = NonNullable<ReturnType<typeof decodeIncarnation>
 export function decodeIncarnation({ value, modRevision }: CoordinationEntry, epoch: number) {
   const fields = parseRecord(value)
   if (fields === undefined || typeof fields['nonce'] !== 'string') return undefined
-  const { nonce, dataDirId, lockId, addresses, endedAtMs, protocolLevel } = fields
+  const { nonce, dataDirId, lockId, addresses, sameDirSinceMs, endedAtMs, protocolLevel } = fields
   const given = typeof fields['epoch'] === 'number' ? fields['epoch'] : epoch
   const { incarnation = incarnationAt(given, modRevision) } = fields
   const { sameDirSince = incarnation } = fields
@@ -69,6 +71,7 @@ export function decodeIncarnation({ value, modRevision }: CoordinationEntry, epo
     lockId: typeof lockId === 'string' ? lockId : undefined,
     addresses: isAddressList(addresses) ? addresses : [],
     sameDirSince: sameDirSince as Incarnation,
+    sameDirSinceMs: typeof sameDirSinceMs === 'number' ? sameDirSinceMs : undefined,
     overUpTo: Number(overUpTo),
     isRetired: fields['isRetired'] === true,
     isForgotten: fields['isForgotten'] === true,

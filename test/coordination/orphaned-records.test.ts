@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
-import { limits } from '../../core/limits.ts'
+import { limits, NEVER_EXPIRES } from '../../core/limits.ts'
 import { Claimant, Rig, willRecord } from './support/claims-rig.ts'
+import { SimCluster, SimDisk, type SimNode } from './support/sim-cluster.ts'
 
 /** Longer than a pass of two members. */
 const PASS_MS = 600_000
@@ -51,4 +52,36 @@ describe('Session records without a session', () => {
     await rig.advance(limits.ownRecordScanIntervalMs + PASS_MS)
     assert.deepEqual(left(), [undefined, undefined, false])
   })
+})
+
+describe('Session records without a session, on a node that never runs for a day', function () {
+  this.timeout(120_000)
+  const HOUR_MS = 3_600_000
+
+  for (const [dataDirId, outcome, left] of [
+    ['first', 'are released once it has had its data directory for a day', 0],
+    ['second', 'are kept after a start on another data directory', 1],
+  ] as const)
+    it(outcome, async () => {
+      const cluster = new SimCluster()
+      const start = async (disk: string): Promise<SimNode> => {
+        const node = cluster.create('a', new SimDisk(disk))
+        Object.assign(node.sessions.held, { expiryOf: () => undefined })
+        await cluster.settled(node.join())
+        return node
+      }
+      const first = await start('first')
+      await cluster.settled(first.claim('orphan', { expiryIntervalSeconds: NEVER_EXPIRES }))
+      await first.kill()
+      for (let restart = 0; restart < 2; restart++) {
+        cluster.clock.jumpWallClock(10 * HOUR_MS)
+        await (await start('first')).kill()
+      }
+      cluster.clock.jumpWallClock(10 * HOUR_MS)
+      await start(dataDirId)
+      await cluster.advance(HOUR_MS - PASS_MS)
+      assert.equal(cluster.keys('orphan').length, 1)
+      await cluster.advance(2 * PASS_MS)
+      assert.equal(cluster.keys('orphan').length, left)
+    })
 })
