@@ -180,7 +180,8 @@ export class Coordinator {
       { ...context, peerLeaseMs: leaseTtlMs, membership, mayTakeFrom },
       () => this.#emit(listener => listener.onUnseenChanged?.()),
     )
-    this.knownNodes = new KnownNodes({ ...context, epoch: () => epoch.current }, () => {
+    const { memberHorizonMs = limits.memberHorizonMs } = options
+    this.knownNodes = new KnownNodes({ ...context, memberHorizonMs, epoch: () => epoch.current }, () => {
       this.#observeOwners()
       this.ownership.claims.reviewWaits()
       this.#emit(listener => listener.onKnownNodesChanged?.())
@@ -215,7 +216,7 @@ export class Coordinator {
         mayOwnUnknownSessions: id => epoch.awaited.includes(id),
         doAllMembersSupport: feature => membership.withPending().every(member => supports(member, feature)),
       },
-      memberHorizonMs: options.memberHorizonMs ?? limits.memberHorizonMs,
+      memberHorizonMs,
       failoverGraceMs: leaseTtlMs,
       pausedWithin: presence.pausedWithin,
       willPublisher,

@@ -7,19 +7,20 @@
  * has seen, this class writes the mark again, unless the node has rejoined. The key of a node that was retired long ago is replaced
  * by the record of a former member, which this class reads only when asked about that id.
  */
-import type { Incarnation, NodeId } from '../../core/ids.ts'
+import type { FencingToken, Incarnation, NodeId } from '../../core/ids.ts'
 import type { CoordinationEntry, CoordinationWatch } from '../../core/ports/coordination-store.ts'
 import type { Member } from '../../core/ports/membership.ts'
 import { readFormerMember } from './former-members.ts'
 import { Backoff } from '../../core/backoff.ts'
 import type { StartWrites } from '../replication/disk-authority.ts'
 import { decodeReplicaRecord, encodeReplicaRecord } from '../records/replica-record.ts'
-import { decodeIncarnation, encodeIncarnation } from '../records/incarnation-record.ts'
+import { decodeIncarnation, encodeIncarnation, incarnationAt } from '../records/incarnation-record.ts'
 import { isAbsent, isAtRevision, newNonce, resultOf } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
 interface KnownNodesContext extends Pick<CoordinationContext, 'store' | 'clock' | 'random' | 'keys'> {
   readonly epoch: () => number
+  readonly memberHorizonMs: number
 }
 
 /** A retirement mark as this process saw it. */
@@ -48,6 +49,8 @@ export class KnownNodes {
   #retired = new Set<NodeId>()
   readonly #incarnations = new Map<NodeId, Incarnation>()
   readonly #overUpTo = new Map<NodeId, Incarnation>()
+  /** For each node whose data directory was empty at first: the incarnation that began to use it, and when. */
+  readonly #emptyStarts = new Map<NodeId, { readonly incarnation: Incarnation; readonly wallMs: number }>()
   /** The marks of the retired nodes, and those that a restored store has lost and that are being written again. */
   readonly #marks = new Map<NodeId, Retirement>()
   /** The ids without an incarnation key that this process was asked about, usually because its disk has data for them. */
@@ -85,9 +88,15 @@ export class KnownNodes {
     return this.isRetired(nodeId) && this.isOver(nodeId, this.#incarnations.get(nodeId) ?? 0)
   }
 
-  /** Like `hasLeftPermanently`, unless the node may have rejoined before `revision` without this process knowing it. False for a former member. */
-  hasLeftAfter(nodeId: NodeId, revision: number): boolean {
-    return (this.#marks.get(nodeId)?.revision ?? 0) > revision && this.hasLeftPermanently(nodeId)
+  /**
+   * True if the node's data from the time of `token` will not return: since then, the node has left permanently, or started on an empty
+   * directory and kept it for the member horizon. False for a former member.
+   */
+  hasLostDataOf(nodeId: NodeId, { epoch, revision }: FencingToken): boolean {
+    if ((this.#marks.get(nodeId)?.revision ?? 0) > revision && this.hasLeftPermanently(nodeId)) return true
+    const start = this.#emptyStarts.get(nodeId)
+    if (start === undefined || start.incarnation <= incarnationAt(epoch, revision)) return false
+    return this.#context.clock.wallNow() - start.wallMs >= this.#context.memberHorizonMs
   }
 
   retirementOf(nodeId: NodeId): Pick<Retirement, 'revision' | 'isForgotten'> | undefined {
@@ -116,6 +125,7 @@ export class KnownNodes {
           this.#marks.clear()
           this.#incarnations.clear()
           this.#overUpTo.clear()
+          this.#emptyStarts.clear()
           this.#lookups.clear()
           for (const entry of entries) {
             const nodeId = keys.parseIncarnation(entry.key)
@@ -277,6 +287,7 @@ export class KnownNodes {
     this.#marks.delete(nodeId)
     this.#incarnations.delete(nodeId)
     this.#overUpTo.delete(nodeId)
+    this.#emptyStarts.delete(nodeId)
   }
 
   #learn(nodeId: NodeId, entry: CoordinationEntry): void {
@@ -285,6 +296,9 @@ export class KnownNodes {
     if (record === undefined) this.#incarnations.delete(nodeId)
     else this.#incarnations.set(nodeId, record.incarnation)
     this.#overUpTo.set(nodeId, record?.overUpTo ?? 0)
+    if (record?.wasDirEmpty === true && record.sameDirSinceMs !== undefined)
+      this.#emptyStarts.set(nodeId, { incarnation: record.sameDirSince, wallMs: record.sameDirSinceMs })
+    else this.#emptyStarts.delete(nodeId)
     if (record?.isRetired === true) {
       const { incarnation, overUpTo, isForgotten } = record
       this.#marks.set(nodeId, {

@@ -52,6 +52,7 @@ export class Registration {
   /** First of this node's consecutive incarnations on this data directory; 0 without a data directory. */
   #sameDirSince: Incarnation = 0
   #sameDirSinceMs = 0
+  #wasDirEmpty = false
   /** Incarnations of this node up to and including this number are recorded as ended; see `IncarnationRecord.overUpTo`. */
   #overUpTo: Incarnation = 0
   /** See `IncarnationRecord.protocolLevel`. */
@@ -276,6 +277,7 @@ export class Registration {
       dataDirId,
       lockId,
       sameDirSinceMs: this.#sameDirSinceMs,
+      wasDirEmpty: this.#wasDirEmpty,
       addresses: this.#description?.addresses,
       protocolLevel: this.#protocolLevel,
       ...this.#pendingMarks,
@@ -310,6 +312,8 @@ export class Registration {
     const isSameDir = previous !== undefined && usedSameDirectory(this.#context, previous)
     const sameDirSince = isSameDir ? previous.sameDirSince : undefined
     this.#sameDirSinceMs = (isSameDir ? previous.sameDirSinceMs : undefined) ?? clock.wallNow()
+    // A node asks to be pending if it holds nothing.
+    this.#wasDirEmpty = isSameDir ? previous.wasDirEmpty : this.#description?.isPending === true
     await this.#decidePending(previous, isSameDir)
     const nonce = newNonce(random)
     const overUpTo = previous?.overUpTo ?? 0

@@ -19,6 +19,8 @@ export interface IncarnationRecord {
   readonly sameDirSince?: Incarnation | undefined
   /** When the node began to use this data directory, in ms by its wall clock. Only the node writes it; if it is missing, the next start counts. */
   readonly sameDirSinceMs?: number | undefined
+  /** True if the data directory held no sessions at that time. A new `dataDirId` alone does not show that, because a directory can move. */
+  readonly wasDirEmpty?: boolean | undefined
   /** Incarnations up to and including this number have ended, for example because the node was drained or its data was imported. */
   readonly overUpTo?: Incarnation | undefined
   /** True if the node was retired: other nodes keep no messages for it until it rejoins. See `known-nodes.ts`. */
@@ -72,6 +74,7 @@ export function decodeIncarnation({ value, modRevision }: CoordinationEntry, epo
     addresses: isAddressList(addresses) ? addresses : [],
     sameDirSince: sameDirSince as Incarnation,
     sameDirSinceMs: typeof sameDirSinceMs === 'number' ? sameDirSinceMs : undefined,
+    wasDirEmpty: fields['wasDirEmpty'] === true,
     overUpTo: Number(overUpTo),
     isRetired: fields['isRetired'] === true,
     isForgotten: fields['isForgotten'] === true,

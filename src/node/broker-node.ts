@@ -174,7 +174,7 @@ export class BrokerNode implements NodeStatusSource {
     this.#serveWhenSynchronized()
     this.#loadReports = clock.repeat(LOAD_INTERVAL_MS, () => {
       this.#reportLoad()
-      sessions.tails.endAbandoned((id, revision) => this.coordinator.knownNodes.hasLeftAfter(id, revision))
+      sessions.tails.endAbandoned((id, token) => this.coordinator.knownNodes.hasLostDataOf(id, token))
     })
     if (standIn === undefined) return
     // Report the load now, so that the number of sessions the promoted replica has to migrate is visible at once.

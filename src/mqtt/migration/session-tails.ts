@@ -5,7 +5,7 @@
  * Each message keeps its original position if possible (`TailMerger`). Invariant: every message below the position that `take` returns is
  * on disk once the journal has committed, unless it was dropped (duplicate, unsubscribed, or queue full).
  */
-import type { ClientId, Incarnation, NodeId } from '../../../core/ids.ts'
+import type { ClientId, FencingToken, Incarnation, NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { Member } from '../../../core/ports/membership.ts'
 import type { QueuedRecord, StagedOrigin, TailMark } from '../../../core/ports/storage/session-journal.ts'
@@ -61,15 +61,13 @@ export class SessionTails implements ArrivingTails {
     }
   }
 
-  /** Ends the tails whose previous owner has left permanently since it held the session (PROTOCOL 7.5). Call periodically. */
-  endAbandoned(hasLeftAfter: (nodeId: NodeId, revision: number) => boolean): void {
+  /** Ends the tails whose previous owner has left permanently or lost its disk since it held the session (PROTOCOL 7.5). Call periodically. */
+  endAbandoned(hasLostDataOf: (nodeId: NodeId, token: FencingToken) => boolean): void {
     const { held, waits } = this.#components
     for (const session of waits.withTails) {
       if (held.loaded.get(session.clientId) !== session) waits.withTails.delete(session)
       else if (session.departure === undefined) {
-        const mark = session.tails.find(
-          tail => !isAwaited(tail) && hasLeftAfter(tail.from, tail.token.revision),
-        )
+        const mark = session.tails.find(tail => !isAwaited(tail) && hasLostDataOf(tail.from, tail.token))
         if (mark !== undefined) this.#end(session, mark, { watermarks: [], isMemberListCurrent: true })
       }
     }

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { limits } from '../../../core/limits.ts'
+import { limits, NEVER_EXPIRES } from '../../../core/limits.ts'
 import type { IngressGap } from '../../../core/ports/storage/watermark-archive.ts'
 import type { WorldOptions } from '../../../sim/world/environment.ts'
 import { ClusterWorld } from '../../node/support/cluster-world.ts'
@@ -23,21 +23,28 @@ async function roamingDevice(options: Partial<WorldOptions> = {}) {
   return { world, device, visit }
 }
 
-/** Moves the device to `node-1`. Its previous owner crashes before the tail has ended, and is forgotten. */
-async function deviceWithLostTail(options: Partial<WorldOptions> = {}) {
+/** Moves the device to `node-1`. Its previous owner crashes before the tail has ended. */
+async function deviceWithOpenTail(options: Partial<WorldOptions> = {}) {
   const { world, device, visit } = await roamingDevice(options)
   const lost = world.node('node-0')
-  const { coordinator, mqtt } = brokerOf(world.node('node-1'))
+  const { mqtt } = brokerOf(world.node('node-1'))
   device.connect('node-1')
   while (!device.isConnected) await world.clock.advance(0.2)
   lost.shouldRestart = false
   lost.crash('killed by the test')
   device.disconnect()
   await world.clock.advance(15_000)
-  assert.equal(await resultOf(world, coordinator.knownNodes.retire('node-0')), 'retired')
   const session = mqtt.sessions.held.get('device') ?? assert.fail()
   assert.equal(session.tails.length, 1)
-  return { world, device, visit, session }
+  return { world, device, visit, session, lost }
+}
+
+/** Like `deviceWithOpenTail`, and the previous owner is forgotten. */
+async function deviceWithLostTail(options: Partial<WorldOptions> = {}) {
+  const scene = await deviceWithOpenTail(options)
+  const { knownNodes } = brokerOf(scene.world.node('node-1')).coordinator
+  assert.equal(await resultOf(scene.world, knownNodes.retire('node-0')), 'retired')
+  return scene
 }
 
 describe('A session that roams', () => {
@@ -59,6 +66,49 @@ describe('A session that roams', () => {
     assert.deepEqual([session.tails, session.history.isArchived], [[], true])
     device.connect('node-2')
     await world.clock.advance(1000)
+    assert.equal(world.receivedBy('device').length, 1)
+  })
+
+  it('gives up the tail of a node that has returned with an empty disk, after the member horizon', async () => {
+    const { world, device, session, lost } = await deviceWithOpenTail({ memberHorizonMs: 30_000 })
+    lost.loseMachine()
+    lost.boot()
+    await advanceUntil(world, () => lost.isReady)
+    ;(await world.connect('sender', 'node-2')).publish('commands', 2)
+    await world.clock.advance(15_000)
+    assert.equal(session.tails.length, 1, 'the node may still return to its former disk')
+    lost.crash('restarted by the test')
+    lost.boot()
+    await world.clock.advance(25_000)
+    assert.deepEqual([session.tails, session.history.isArchived], [[], true])
+    device.connect('node-2')
+    await world.clock.advance(1000)
+    assert.equal(world.receivedBy('device').length, 1)
+  })
+
+  it('keeps the tail of a node that has returned with its data in another directory', async () => {
+    const { world, device } = await roamingDevice({ memberHorizonMs: 15_000 })
+    const [previous, down] = [world.node('node-0'), world.node('node-2')]
+    const sender = await world.connect('sender', 'node-2', { expirySeconds: NEVER_EXPIRES })
+    previous.shouldRestart = down.shouldRestart = false
+    previous.crash('killed by the test')
+    sender.publish('commands', 1)
+    await advanceUntil(world, () => sender.outstanding === 0)
+    down.crash('killed by the test')
+    previous.boot()
+    await advanceUntil(world, () => previous.isReady)
+    device.connect('node-1')
+    await advanceUntil(world, () => device.isConnected)
+    await world.clock.advance(20_000)
+
+    const data = previous.snapshot()
+    previous.loseMachine()
+    previous.rollBack(data)
+    previous.boot()
+    await world.clock.advance(45_000)
+    assert.deepEqual(world.receivedBy('device'), [])
+    down.boot()
+    await world.clock.advance(15_000)
     assert.equal(world.receivedBy('device').length, 1)
   })
 
