@@ -1,6 +1,6 @@
 /** Declares a binary format once, and derives its encoder, its decoder and the type of its values. */
-import type { ByteReader } from './byte-reader.ts'
-import type { ByteWriter } from './byte-writer.ts'
+import { ByteReader } from './byte-reader.ts'
+import { ByteWriter } from './byte-writer.ts'
 
 export interface Layout<T> {
   write(this: void, writer: ByteWriter, value: T): void
@@ -15,6 +15,17 @@ export type Fields = Readonly<Record<string, Layout<unknown>>>
 /** A field that may be undefined may also be omitted. */
 export type Struct<F extends Fields> = { readonly [K in keyof F]?: ValueOf<F[K]> } & {
   readonly [K in keyof F as undefined extends ValueOf<F[K]> ? never : K]: ValueOf<F[K]>
+}
+
+/** Returns the bytes of `value`, after any header that `writer` already holds. */
+export function encode<T>(layout: Layout<T>, value: T, writer = new ByteWriter()): Uint8Array {
+  layout.write(writer, value)
+  return writer.bytes()
+}
+
+/** Returns undefined if the input is malformed or not fully consumed. */
+export function decode<T>(layout: Layout<T>, bytes: Uint8Array): T | undefined {
+  return new ByteReader(bytes).readAll(layout.read)
 }
 
 /** Returns the layout that `ByteReader` and `ByteWriter` both have a method for. */
@@ -72,6 +83,15 @@ export function list<T>(item: Layout<T>, count?: Layout<number>): Layout<readonl
       count?.write(writer, items.length)
       writer.list(items, item.write)
     },
+  }
+}
+
+/** Like `list(uint32, count)`, as a typed array. */
+export function words(count?: Layout<number>): Layout<Uint32Array> {
+  const numbers = list(uint32, count)
+  return {
+    read: reader => Uint32Array.from(numbers.read(reader)),
+    write: (writer, value) => numbers.write(writer, [...value]),
   }
 }
 

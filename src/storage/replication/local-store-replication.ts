@@ -8,7 +8,7 @@ import type { ReplicaArchive } from '../../../core/ports/replication/replica-sto
 import { type HistoryGap, type StorePosition } from '../../../core/store-position.ts'
 import { NewerReplicas } from './newer-replicas.ts'
 import type { ReplicatedStore } from './replicated-store.ts'
-import { decodeReplicationFrame, encodeLoss } from './replication-frames.ts'
+import { decodeReplicationFrame, encodeControl } from './replication-frames.ts'
 import { ReplicaHost, type ReplicaHostContext } from './replica-host.ts'
 import type { ReplicaOptions } from './replica.ts'
 import { ReplicaSet, type ReplicaSetContext, type ReplicaSetOptions } from './replica-set.ts'
@@ -64,7 +64,7 @@ export class LocalStoreReplication implements StoreReplication {
         this.#fetcher.linkUp(peer.nodeId)
         this.#host.linkUp(peer)
         if (this.#loss?.reachable.has(peer.nodeId) === false)
-          transport.send(peer.nodeId, 'copies', encodeLoss(this.#loss))
+          transport.send(peer.nodeId, 'copies', encodeControl({ type: 'loss', ...this.#loss }))
         this.#own?.linkUp(peer.nodeId)
       },
       onPeerDown: peer => {

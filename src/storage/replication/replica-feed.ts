@@ -9,11 +9,9 @@ import { fingerprint, readReplicated } from './replicated-keys.ts'
 import {
   type ReplicaOrigin,
   type ReplicaState,
-  encodeBare,
+  encodeControl,
   encodeIndex,
-  encodeLevel,
   encodeOperations,
-  encodeResume,
   type IndexRow,
 } from './replication-frames.ts'
 import type { OwnerIntegrity } from '../integrity/owner-integrity.ts'
@@ -88,7 +86,7 @@ export class ReplicaFeed {
 
   linkUp(): void {
     this.#begin('asking')
-    this.#context.transport.send(this.nodeId, 'copies', encodeBare('ask'))
+    this.#context.transport.send(this.nodeId, 'copies', encodeControl({ type: 'ask' }))
   }
 
   linkDown(): void {
@@ -197,7 +195,8 @@ export class ReplicaFeed {
     const changes = origin && this.#context.store.changeLog?.since(origin.run, number)
     if (origin === undefined || changes === undefined || changes.lastSequence < origin.keysKnownAbove)
       return this.#compare()
-    this.#resync('changed', encodeResume(changes.lastSequence, origin.run), async round => {
+    const resume = encodeControl({ type: 'resume', number: changes.lastSequence, run: origin.run })
+    this.#resync('changed', resume, async round => {
       const keys = [...new Set(changes.keys.concat(await this.#nextNeed()))]
       await this.#context.store.own.flush()
       for (let from = 0; from < keys.length && this.#round === round; from += INDEX_ROWS)
@@ -207,7 +206,7 @@ export class ReplicaFeed {
 
   #compare(): void {
     // The replica deletes every row that the scan does not list.
-    this.#resync('all', encodeBare('compare'), round =>
+    this.#resync('all', encodeControl({ type: 'compare' }), round =>
       this.#context.integrity.verifyScan(() => this.#sendIndex(round)),
     )
   }
@@ -268,7 +267,7 @@ export class ReplicaFeed {
     if (this.#round !== round) return
     this.#syncedAt = syncedAt
     this.#offered = store.appended
-    await this.#send(round, encodeLevel(syncedAt, store.changeLog?.run))
+    await this.#send(round, encodeControl({ type: 'level', number: syncedAt, run: store.changeLog?.run }))
   }
 
   /** Sends an index frame, then the rows that the replica requests. */

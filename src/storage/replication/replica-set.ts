@@ -8,7 +8,7 @@ import { PAUSE_MS_MIN } from '../../../core/pause-detector.ts'
 import type { StorePosition } from '../../../core/store-position.ts'
 import type { ChangeGroup, ReplicatedStore, ReplicationTarget } from './replicated-store.ts'
 import { ReplicaFeed, type EncodedGroup } from './replica-feed.ts'
-import { type ReplicaState, encodeBeat, encodeOperations } from './replication-frames.ts'
+import { type ReplicaState, encodeControl, encodeOperations } from './replication-frames.ts'
 import type { OwnerIntegrity } from '../integrity/owner-integrity.ts'
 
 export interface ReplicaSetContext extends ClockAndLogger {
@@ -107,7 +107,7 @@ export class ReplicaSet implements ReplicationTarget {
     })
     store.replicateTo(this)
     this.#beats = clock.repeat(HEARTBEAT_MS, () => {
-      const beat = encodeBeat(timeline.now())
+      const beat = encodeControl({ type: 'beat', lineMs: timeline.now() })
       for (const feed of this.#feeds.values()) feed.beat(beat)
     })
   }

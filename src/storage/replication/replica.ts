@@ -10,7 +10,7 @@ import { ReplicaResync } from './replica-resync.ts'
 import {
   type ReplicationFrame,
   type ReplicaState,
-  encodeNeed,
+  encodeControl,
   encodeState,
   type IndexRow,
 } from './replication-frames.ts'
@@ -152,7 +152,7 @@ export class Replica {
       case 'resume':
         if (frame.run !== this.#state.run || frame.number < this.#recent.above) return false
         this.#beginResync()
-        this.#link?.reply(encodeNeed(this.#recent.keysAbove(frame.number)))
+        this.#link?.reply(encodeControl({ type: 'need', keys: this.#recent.keysAbove(frame.number) }))
         return true
       case 'group':
         if (resync === undefined && (this.#state.name === '' || incarnation !== this.#state.incarnation))
@@ -216,7 +216,7 @@ export class Replica {
       const needed = await resync.match(rows, isLast)
       if (this.#resync !== resync) return
       this.#spillIfLarge(resync)
-      link?.reply(encodeNeed(needed))
+      link?.reply(encodeControl({ type: 'need', keys: needed }))
     } catch (error) {
       if (this.#resync === resync) link?.fail(errorMessage(error))
     }

@@ -4,10 +4,11 @@
  * Keys and names are UTF-8 with a 4-byte length prefix; group numbers, incarnations and times are IEEE doubles, exact to 2^53. A long
  * write group or index is split into several frames, all but the last with the `hasMore` flag.
  */
+import { double, encode, flag, integer, list, optional, struct } from '../../../core/byte-layout.ts'
+import type { Layout, ValueOf } from '../../../core/byte-layout.ts'
 import { ByteReader } from '../../../core/byte-reader.ts'
 import { ByteWriter } from '../../../core/byte-writer.ts'
-import type { KeyRange, StoreOperation } from '../../../core/ports/storage/store.ts'
-import type { StorePosition } from '../../../core/store-position.ts'
+import type { StoreOperation } from '../../../core/ports/storage/store.ts'
 import type { FetchedRows } from '../integrity/copy-rows.ts'
 
 /** One row of a resync: a key of the owner's store and the fingerprint of its value. */
@@ -32,17 +33,50 @@ export interface ReplicaOrigin {
   readonly keysKnownAbove: number
 }
 
-export interface FetchRequest extends KeyRange {
-  readonly id: number
-  /** True if the owner asks for rows of its replica; false if the replica host asks for the owner's. */
-  readonly isFromOwner: boolean
-  /** See `FetchRows`. */
-  readonly isContinued: boolean
+const unsigned = integer(0)
+const finite: Layout<number> = { ...double, read: reader => reader.finite() }
+const text: Layout<string> = {
+  read: reader => reader.text(4),
+  write: (writer, value) => writer.text(value, 4),
 }
 
-export type ReplicationFrame =
+const controlLayouts = {
   /** From the owner when the link comes up or it chooses this replica host: requests the replica's state. */
-  | { readonly type: 'ask' }
+  ask: struct({}),
+  /** Starts a resync: index rows for all the owner's replicated keys follow in key order, while groups continue. */
+  compare: struct({}),
+  /** Starts a resync of changed rows only, and requests the keys of the groups above `number`, which the owner has lost. */
+  resume: struct({ number: unsigned, run: text }),
+  /** From the replica host: the keys of an index frame whose rows the owner must resend, or the keys that `resume` requested. */
+  need: struct({ keys: list(text) }),
+  /** Ends a resync: the replica is complete once it has the groups up to this number. */
+  level: struct({ number: unsigned, run: optional(text) }),
+  /** The owner's heartbeat, with its current `Timeline` time. */
+  beat: struct({ lineMs: finite }),
+  /** Requests the rows of a `KeyRange` for the repair of a damaged copy. */
+  fetch: struct({
+    id: unsigned,
+    /** True if the owner asks for rows of its replica; false if the replica host asks for the owner's. */
+    isFromOwner: flag,
+    /** See `FetchRows`. */
+    isContinued: flag,
+    from: text,
+    to: text,
+  }),
+  /** The owner gave up damaged rows at this position, while the receiver was unreachable. */
+  loss: struct({ incarnation: unsigned, number: unsigned }),
+}
+
+type ControlType = keyof typeof controlLayouts
+
+type ControlFrame = {
+  [Type in ControlType]: { readonly type: Type } & ValueOf<(typeof controlLayouts)[Type]>
+}[ControlType]
+
+export type FetchRequest = ValueOf<typeof controlLayouts.fetch>
+
+export type ReplicationFrame =
+  | ControlFrame
   /** `group`: a group of writes. `rows` (with number 0): resynced rows, which `need` requested or the owner's change log lists. */
   | {
       readonly type: 'group' | 'rows'
@@ -50,24 +84,10 @@ export type ReplicationFrame =
       readonly operations: readonly StoreOperation[]
       readonly hasMore: boolean
     }
-  /** Starts a resync: index rows for all the owner's replicated keys follow in key order, while groups continue. */
-  | { readonly type: 'compare' }
   | { readonly type: 'index'; readonly rows: readonly IndexRow[]; readonly hasMore: boolean }
-  /** Ends a resync: the replica is complete once it has the groups up to this number. */
-  | { readonly type: 'level'; readonly number: number; readonly run: string | undefined }
-  /** Starts a resync of changed rows only, and requests the keys of the groups above `number`, which the owner has lost. */
-  | { readonly type: 'resume'; readonly number: number; readonly run: string }
   /** From the replica host, in response to `ask` and `level`, and after committing groups outside a resync. */
   | ({ readonly type: 'state'; readonly origin: ReplicaOrigin | undefined } & ReplicaState)
-  /** From the replica host: the keys of an index frame whose rows the owner must resend, or the keys that `resume` requested. */
-  | { readonly type: 'need'; readonly keys: readonly string[] }
-  /** The owner's heartbeat, with its current `Timeline` time. */
-  | { readonly type: 'beat'; readonly lineMs: number }
-  /** Requests rows for the repair of a damaged copy. */
-  | ({ readonly type: 'fetch' } & FetchRequest)
   | ({ readonly type: 'fetched'; readonly id: number } & FetchedRows)
-  /** The owner gave up damaged rows at this position, while the receiver was unreachable. */
-  | ({ readonly type: 'loss' } & StorePosition)
 
 const types = [
   'ask',
@@ -115,44 +135,14 @@ export function encodeIndex(rows: readonly IndexRow[], hasMore: boolean): Uint8A
   return writer.bytes()
 }
 
-export function encodeNeed(keys: readonly string[]): Uint8Array {
-  const writer = begin('need')
-  for (const key of keys) writer.text(key, 4)
-  return writer.bytes()
-}
-
 export function encodeState({ name, incarnation, number }: ReplicaState, origin?: ReplicaOrigin): Uint8Array {
   const writer = begin('state').double(incarnation).double(number).text(name, 4)
   if (origin !== undefined) writer.double(origin.keysKnownAbove).text(origin.run, 4)
   return writer.bytes()
 }
 
-export function encodeLevel(number: number, run?: string): Uint8Array {
-  const writer = begin('level').double(number)
-  if (run !== undefined) writer.text(run, 4)
-  return writer.bytes()
-}
-
-export function encodeResume(number: number, run: string): Uint8Array {
-  return begin('resume').double(number).text(run, 4).bytes()
-}
-
-export function encodeBeat(lineMs: number): Uint8Array {
-  return begin('beat').double(lineMs).bytes()
-}
-
-export function encodeLoss({ incarnation, number }: StorePosition): Uint8Array {
-  return begin('loss').double(incarnation).double(number).bytes()
-}
-
-export function encodeFetch({ id, isFromOwner, isContinued, from, to }: FetchRequest): Uint8Array {
-  return begin('fetch')
-    .double(id)
-    .uint8(Number(isFromOwner))
-    .uint8(Number(isContinued))
-    .text(from, 4)
-    .text(to, 4)
-    .bytes()
+export function encodeControl(frame: ControlFrame): Uint8Array {
+  return encode<unknown>(controlLayouts[frame.type], frame, begin(frame.type))
 }
 
 /** Encodes as many of the rows as fit in one frame. */
@@ -166,10 +156,6 @@ export function encodeFetched(id: number, { isCurrent, isIntact, rows }: Fetched
     if (bytes >= FRAME_BYTES) break
   }
   return writer.bytes()
-}
-
-export function encodeBare(type: 'ask' | 'compare'): Uint8Array {
-  return begin(type).bytes()
 }
 
 /** Returns undefined for an invalid frame. Decoded values are views of `bytes`. */
@@ -188,9 +174,6 @@ function readFields(reader: ByteReader): ReplicationFrame | undefined {
   const type = types[reader.uint8()]
   const hasMore = reader.uint8() === 1
   switch (type) {
-    case 'ask':
-    case 'compare':
-      return { type }
     case 'group':
     case 'rows':
       return { type, number: reader.integer(), operations: reader.list(readOperation), hasMore }
@@ -198,28 +181,10 @@ function readFields(reader: ByteReader): ReplicationFrame | undefined {
       const rows = reader.list(() => ({ key: reader.text(4), fingerprint: reader.bigUint64() }))
       return { type, rows, hasMore }
     }
-    case 'level':
-      return { type, number: reader.integer(), run: reader.isAtEnd ? undefined : reader.text(4) }
-    case 'resume':
-      return { type, number: reader.integer(), run: reader.text(4) }
-    case 'loss':
-      return { type, incarnation: reader.integer(), number: reader.integer() }
-    case 'beat':
-      return { type, lineMs: reader.finite() }
     case 'state': {
       const state = { incarnation: reader.integer(), number: reader.integer(), name: reader.text(4) }
       const origin = reader.isAtEnd ? undefined : { keysKnownAbove: reader.integer(), run: reader.text(4) }
       return { type, ...state, origin }
-    }
-    case 'need':
-      return { type, keys: reader.list(() => reader.text(4)) }
-    case 'fetch': {
-      const head = {
-        id: reader.integer(),
-        isFromOwner: reader.uint8() === 1,
-        isContinued: reader.uint8() === 1,
-      }
-      return { type, ...head, from: reader.text(4), to: reader.text(4) }
     }
     case 'fetched': {
       const head = { id: reader.integer(), isCurrent: reader.uint8() === 1, isIntact: reader.uint8() === 1 }
@@ -230,7 +195,7 @@ function readFields(reader: ByteReader): ReplicationFrame | undefined {
       }
     }
     default:
-      return undefined
+      return type && ({ type, ...controlLayouts[type].read(reader) } as ControlFrame)
   }
 }
 

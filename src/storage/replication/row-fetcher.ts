@@ -3,7 +3,7 @@ import type { Clock } from '../../../core/ports/clock.ts'
 import type { PeerTransport } from '../../../core/ports/peer-transport.ts'
 import { within } from '../../../core/promises.ts'
 import type { FetchedRows } from '../integrity/copy-rows.ts'
-import { encodeFetch, encodeFetched, type FetchRequest } from './replication-frames.ts'
+import { encodeControl, encodeFetched, type FetchRequest } from './replication-frames.ts'
 import type { Scrubber } from '../integrity/scrubber.ts'
 
 const TIMEOUT_MS = 20_000
@@ -46,8 +46,8 @@ export class RowFetcher {
   ): Promise<FetchedRows | undefined> {
     const requests = this.#links.get(nodeId)
     const id = ++this.#lastId
-    if (requests === undefined || !this.#transport.send(nodeId, 'copies', encodeFetch({ ...request, id })))
-      return undefined
+    const frame = encodeControl({ type: 'fetch', ...request, id })
+    if (requests === undefined || !this.#transport.send(nodeId, 'copies', frame)) return undefined
     const response = new Promise<FetchedRows | undefined>(resolve => requests.set(id, resolve))
     const fetched = await within(this.#clock, TIMEOUT_MS, response)
     requests.delete(id)

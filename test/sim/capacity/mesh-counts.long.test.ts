@@ -18,7 +18,7 @@ import { meshLoad, total } from '../../../sim/capacity/mesh-load.ts'
 import { payloadBytesOf } from '../../../sim/capacity/replication-load.ts'
 import { BATCH_INTERVAL_MS } from '../../../routing/retained/batch-sender.ts'
 import { LAZY_WRITE_MS } from '../../../src/storage/lingering-store.ts'
-import { encodeBeat } from '../../../src/storage/replication/replication-frames.ts'
+import { encodeControl } from '../../../src/storage/replication/replication-frames.ts'
 
 const NODES = 4
 const DEVICES = 20
@@ -57,7 +57,7 @@ async function totals(nodes: readonly StartedNode[]): Promise<Counts> {
   return {
     frames: sum('sent_frames') - beats,
     writes: sum('writes') - beats,
-    bytes: sum('sent_bytes') - beats * encodeBeat(0).length,
+    bytes: sum('sent_bytes') - beats * encodeControl({ type: 'beat', lineMs: 0 }).length,
   }
 }
 

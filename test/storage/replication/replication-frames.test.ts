@@ -5,13 +5,9 @@ import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import type { StoreOperation } from '../../../core/ports/storage/store.ts'
 import {
   decodeReplicationFrame,
-  encodeBare,
-  encodeBeat,
+  encodeControl,
   encodeIndex,
-  encodeLevel,
-  encodeNeed,
   encodeOperations,
-  encodeResume,
   encodeState,
 } from '../../../src/storage/replication/replication-frames.ts'
 import { Replica } from '../../../src/storage/replication/replica.ts'
@@ -31,17 +27,17 @@ const operations = fc.array(operation, { maxLength: 5 })
 const indexRow = fc.record({ key, fingerprint: fc.bigInt(0n, 2n ** 64n - 1n) })
 
 const validFrame: fc.Arbitrary<Uint8Array> = fc.oneof(
-  fc.constantFrom('ask', 'compare').map(encodeBare),
+  fc.constantFrom('ask', 'compare').map(type => encodeControl({ type })),
   fc
     .tuple(fc.constantFrom('group', 'rows'), count, operations)
     .map(fields => encodeOperations(...fields)[0] as Uint8Array),
   fc.tuple(fc.array(indexRow, { maxLength: 5 }), fc.boolean()).map(fields => encodeIndex(...fields)),
-  fc.array(key, { maxLength: 5 }).map(encodeNeed),
+  fc.array(key, { maxLength: 5 }).map(keys => encodeControl({ type: 'need', keys })),
   fc.record({ name: key, incarnation: count, number: count }).map(state => encodeState(state)),
-  count.map(number => encodeLevel(number)),
-  fc.tuple(count, key).map(fields => encodeLevel(...fields)),
-  fc.tuple(count, key).map(fields => encodeResume(...fields)),
-  count.map(encodeBeat),
+  count.map(number => encodeControl({ type: 'level', number })),
+  fc.tuple(count, key).map(([number, run]) => encodeControl({ type: 'level', number, run })),
+  fc.tuple(count, key).map(([number, run]) => encodeControl({ type: 'resume', number, run })),
+  count.map(lineMs => encodeControl({ type: 'beat', lineMs })),
 )
 
 /** A valid frame with up to four bytes overwritten, sometimes truncated. */
