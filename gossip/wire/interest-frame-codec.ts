@@ -1,6 +1,6 @@
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import { BLOOM_BITS_MAX, BLOOM_BITS_MIN, SEGMENT_BITS, SEGMENT_POSITIONS } from '../../core/interest-hash.ts'
-import { struct, uint8, uint32, uint64, type ValueOf } from '../../core/byte-layout.ts'
+import { encode, struct, uint8, uint32, uint64, words, type ValueOf } from '../../core/byte-layout.ts'
 import { ByteReader, malformed } from '../../core/byte-reader.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
 import { decodeDelta, INTEREST_WIRE_VERSION } from './delta-codec.ts'
@@ -8,8 +8,7 @@ import type { InterestDelta } from './delta-codec.ts'
 import { readRelayedRecord, type RelayedRecord } from './envelope-codec.ts'
 import { decodePatterns, encodePattern } from './pattern-codec.ts'
 import type { Pattern } from './pattern-codec.ts'
-import { decodeSegments, encodeSegment } from './segment-codec.ts'
-import type { Segment } from './segment-codec.ts'
+import { decodeSegments, encodeSegment, SEGMENTS_MAX, type Segment } from './segment-codec.ts'
 
 /** Target size of a repair frame. A patterns frame may exceed it by up to one pattern. */
 const PART_BYTES_MAX = 60 * 1024
@@ -36,14 +35,15 @@ const summaryLayout = struct({
  * Describes the sender's view of the receiver's interest. The receiver responds with the differences. Inside an `about` frame, a pull
  * instead requests an offline node's whole interest.
  */
-export interface InterestPull {
+export type InterestPull = ValueOf<typeof pullLayout>
+const pullLayout = struct({
   /** 0 if the sender has no Bloom filter to compare. */
-  readonly generation: number
-  readonly patternCount: number
-  readonly patternChecksum: number
+  generation: uint32,
+  patternCount: uint32,
+  patternChecksum: uint32,
   /** One checksum per segment of the sender's copy of the Bloom filter; empty if `generation` is 0. */
-  readonly checksums: Uint32Array
-}
+  checksums: words(uint32),
+})
 
 export interface RepairBegin extends InterestSummary {
   /** Number of segments that follow: all of them, or only those that differ. */
@@ -97,19 +97,11 @@ function begin(type: InterestFrame['type'], writer = new ByteWriter()): ByteWrit
 }
 
 export function encodeDigest(summary: InterestSummary): Uint8Array {
-  const writer = begin('digest')
-  summaryLayout.write(writer, summary)
-  return writer.bytes()
+  return encode(summaryLayout, summary, begin('digest'))
 }
 
 export function encodePull(pull: InterestPull): Uint8Array {
-  const writer = begin('pull')
-  writer.uint32(pull.generation)
-  writer.uint32(pull.patternCount)
-  writer.uint32(pull.patternChecksum)
-  writer.uint32(pull.checksums.length)
-  for (const checksum of pull.checksums) writer.uint32(checksum)
-  return writer.bytes()
+  return encode(pullLayout, pull, begin('pull'))
 }
 
 export function encodeRepairBegin(repair: RepairBegin): Uint8Array {
@@ -196,8 +188,10 @@ function decodeBody(reader: ByteReader): InterestFrame | undefined {
   switch (reader.uint8()) {
     case typeBytes.digest:
       return { type: 'digest', ...readSummary(reader) }
-    case typeBytes.pull:
-      return decodePull(reader)
+    case typeBytes.pull: {
+      const pull = pullLayout.read(reader)
+      return pull.checksums.length > SEGMENTS_MAX ? undefined : { type: 'pull', ...pull }
+    }
     case typeBytes['repair-begin']: {
       const summary = readSummary(reader)
       const segments = reader.uint32()
@@ -227,17 +221,6 @@ function decodeBody(reader: ByteReader): InterestFrame | undefined {
     default:
       return undefined
   }
-}
-
-function decodePull(reader: ByteReader): InterestFrame | undefined {
-  const generation = reader.uint32()
-  const patternCount = reader.uint32()
-  const patternChecksum = reader.uint32()
-  const segments = reader.uint32()
-  if (segments > 2 ** (BLOOM_BITS_MAX - SEGMENT_BITS)) return undefined
-  const checksums = new Uint32Array(segments)
-  for (let i = 0; i < segments; i++) checksums[i] = reader.uint32()
-  return { type: 'pull', generation, patternCount, patternChecksum, checksums }
 }
 
 function readSummary(reader: ByteReader): InterestSummary {

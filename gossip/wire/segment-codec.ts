@@ -2,7 +2,7 @@ import { BLOOM_BITS_MAX, SEGMENT_BITS, SEGMENT_POSITIONS, SEGMENT_WORDS } from '
 import { type ByteReader, malformed } from '../../core/byte-reader.ts'
 import type { ByteWriter } from '../../core/byte-writer.ts'
 
-const SEGMENTS_MAX = 2 ** (BLOOM_BITS_MAX - SEGMENT_BITS)
+export const SEGMENTS_MAX = 2 ** (BLOOM_BITS_MAX - SEGMENT_BITS)
 const BITMAP_BYTES = SEGMENT_POSITIONS / 8
 /** Sparse segment encoding: the number of set positions and then each position, 2 bytes each. */
 const AS_POSITIONS = 0

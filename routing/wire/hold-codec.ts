@@ -1,24 +1,16 @@
 /** The HOLD frame (WIRE.md). */
-import { ByteReader } from '../../core/byte-reader.ts'
+import { decode, encode, list, struct, text, uint64, type ValueOf } from '../../core/byte-layout.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
-import type { HoldFilters } from '../../core/ports/routing.ts'
 import { frameKind } from './forward-codec.ts'
 
-export interface Hold {
-  readonly sequence: number
-  readonly filters: HoldFilters
-}
+export type Hold = ValueOf<typeof layout>
+const layout = struct({ sequence: uint64, filters: list(text) })
 
-export function encodeHold({ sequence, filters }: Hold): Uint8Array {
-  const writer = new ByteWriter().uint8(frameKind.hold).uint64(sequence)
-  for (const filter of filters) writer.text(filter)
-  return writer.bytes()
+export function encodeHold(hold: Hold): Uint8Array {
+  return encode(layout, hold, new ByteWriter().uint8(frameKind.hold))
 }
 
 /** Returns undefined if the frame is malformed. */
 export function decodeHold(frame: Uint8Array): Hold | undefined {
-  return new ByteReader(frame.subarray(1)).readAll(reader => ({
-    sequence: reader.uint64(),
-    filters: reader.list(() => reader.text()),
-  }))
+  return decode(layout, frame.subarray(1))
 }

@@ -1,6 +1,14 @@
 /** Encodes and decodes the frames of the "retained" channel (WIRE.md). Input is untrusted: every length is checked. */
-import { double, flag, integer, list, optional, rest, struct, text } from '../../core/byte-layout.ts'
-import { uint8, uint16, uint32, type Fields, type Layout, type ValueOf } from '../../core/byte-layout.ts'
+import { double, encode, flag, integer, list, optional, rest, struct, text } from '../../core/byte-layout.ts'
+import {
+  uint8,
+  uint16,
+  uint32,
+  words,
+  type Fields,
+  type Layout,
+  type ValueOf,
+} from '../../core/byte-layout.ts'
 import { ByteReader, malformed } from '../../core/byte-reader.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
 import {
@@ -26,15 +34,11 @@ const signed = integer(-Infinity)
 const unsigned = integer(0)
 const stamp = struct({ time: signed, origin: signed })
 const topics = list(text)
+const checksums = words()
 
 /** Identifies one version of a topic's entry. */
 export type RetainedVersion = ValueOf<typeof version>
 const version = struct({ stamp, topic: text })
-
-const checksums: Layout<Uint32Array> = {
-  read: reader => Uint32Array.from(reader.list(uint32.read)),
-  write: (writer, words) => writer.list(words, uint32.write),
-}
 
 /** The bucket checksums of an index, without the changes stamped in `second` or later. A `second` of 0 means no summary. */
 export type IndexSummary = ValueOf<typeof summary>
@@ -172,9 +176,7 @@ export function isSharingFrame(decoded: RetainedFrame): decoded is SharingFrame 
 
 export function encodeRetainedFrame(value: RetainedFrame): Uint8Array {
   const { kind, body }: { kind: number; body: Layout<unknown> } = frames[value.type]
-  const writer = new ByteWriter().uint8(VERSION).uint8(kind)
-  body.write(writer, value)
-  return writer.bytes()
+  return encode(body, value, new ByteWriter().uint8(VERSION).uint8(kind))
 }
 
 /** Returns undefined if the frame is malformed; the caller validates `publish`. `publish` and `payload` are views into `bytes`. */

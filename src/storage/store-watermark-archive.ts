@@ -1,5 +1,4 @@
-import { ByteReader } from '../../core/byte-reader.ts'
-import { ByteWriter } from '../../core/byte-writer.ts'
+import { decode, double, encode, list, struct, text, uint32 } from '../../core/byte-layout.ts'
 import { evictOldest } from '../../core/collections/evict-oldest.ts'
 import type { ClientId, Incarnation } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
@@ -14,12 +13,16 @@ import { corrupt, unseal, sealBody, unsealBody } from './record-seal.ts'
  *
  *   seen-watermarks/<client id>   a session's `WatermarkRecord`
  *   seen-ceilings/<group>         a group's ceilings, as the `watermarks` of such a record
- *
- * The body has three lists, each with a count (4): watermarks and beyond (incarnation, number), and gaps (node (2 + n), incarnation, above,
- * up to). Numbers are doubles.
  */
 const WATERMARKS_PREFIX = 'seen-watermarks/'
 const CEILINGS_PREFIX = 'seen-ceilings/'
+
+const messageIds = list(struct({ incarnation: double, number: double }), uint32)
+const bodyLayout = struct({
+  watermarks: messageIds,
+  beyond: messageIds,
+  gaps: list(struct({ from: text, incarnation: double, above: double, upTo: double }), uint32),
+})
 
 /** Larger groups need less memory, but a message that is slightly older than the latest migration costs a read for each of their sessions. */
 const GROUP_SESSIONS_MAX = 1024
@@ -61,7 +64,7 @@ export class StoreWatermarkArchive implements WatermarkArchive {
       const key = ceilingsKey(group)
       const row = await this.#writer.reader.get(key)
       if (row !== undefined)
-        group.ceilings = new Map(decode(key, row).watermarks.map(id => [id.incarnation, id.number]))
+        group.ceilings = new Map(decodeRow(key, row).watermarks.map(id => [id.incarnation, id.number]))
     }
   }
 
@@ -69,7 +72,7 @@ export class StoreWatermarkArchive implements WatermarkArchive {
     const group = this.#groupByClient.get(clientId) ?? this.#join(clientId, this.#groupWithSpace())
     this.#raiseCeilings(group, record)
     const key = WATERMARKS_PREFIX + clientId
-    const row = encode(key, record)
+    const row = encodeRow(key, record)
     this.#uncommitted.set(key, { sequence: this.#writer.put(key, row), row })
     return group.id
   }
@@ -94,7 +97,7 @@ export class StoreWatermarkArchive implements WatermarkArchive {
     const key = WATERMARKS_PREFIX + clientId
     try {
       const row = this.#uncommitted.get(key)?.row ?? this.#writer.reader.getSync(key)
-      if (row !== undefined) return decode(key, row)
+      if (row !== undefined) return decodeRow(key, row)
     } catch {
       // Handled like a missing row.
     }
@@ -128,7 +131,7 @@ export class StoreWatermarkArchive implements WatermarkArchive {
     evictOldest(ceilings, CEILINGS_MAX)
     const key = ceilingsKey(group)
     const ids = Array.from(ceilings, ([incarnation, number]) => ({ incarnation, number }))
-    this.#writer.put(key, encode(key, { watermarks: ids }))
+    this.#writer.put(key, encodeRow(key, { watermarks: ids }))
   }
 
   /** Fills one group at a time, so that the ceilings of the others fall behind the traffic. Half-empty groups are filled again. */
@@ -160,32 +163,12 @@ function ceilingsKey({ id }: Group): string {
   return `${CEILINGS_PREFIX}${id}`
 }
 
-function encode(key: string, { watermarks = [], beyond = [], gaps = [] }: WatermarkRecord): Uint8Array {
-  const body = new ByteWriter()
-  for (const ids of [watermarks, beyond]) {
-    body.uint32(ids.length)
-    for (const { incarnation, number } of ids) body.double(incarnation).double(number)
-  }
-  body.uint32(gaps.length)
-  for (const { from, incarnation, above, upTo } of gaps)
-    body.text(from).double(incarnation).double(above).double(upTo)
-  return sealBody(key, 'watermark list', body.bytes())
+function encodeRow(key: string, { watermarks = [], beyond = [], gaps = [] }: WatermarkRecord): Uint8Array {
+  return sealBody(key, 'watermark list', encode(bodyLayout, { watermarks, beyond, gaps }))
 }
 
-function decode(key: string, row: Uint8Array): Required<WatermarkRecord> {
-  const body = new ByteReader(unsealBody(key, row, 'watermark list'))
-  const list = <T>(read: () => T): T[] => body.list(read, body.uint32())
-  const id = (): MessageId => ({ incarnation: body.double(), number: body.double() })
-  const record = body.readAll(() => ({
-    watermarks: list(id),
-    beyond: list(id),
-    gaps: list(() => ({
-      from: body.text(),
-      incarnation: body.double(),
-      above: body.double(),
-      upTo: body.double(),
-    })),
-  }))
+function decodeRow(key: string, row: Uint8Array): Required<WatermarkRecord> {
+  const record = decode(bodyLayout, unsealBody(key, row, 'watermark list'))
   if (record === undefined) throw corrupt(key, 'its length fields are inconsistent')
   return record
 }
