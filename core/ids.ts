@@ -34,6 +34,8 @@ export function isNodeId(text: string): boolean {
   return NODE_ID.test(text)
 }
 
+export const isNodeIdValue = (value: unknown): value is NodeId => typeof value === 'string' && isNodeId(value)
+
 /** The owner of a data directory. Data of another cluster, node or coordination store must never be mixed in. */
 export interface DataDirIdentity {
   readonly cluster: string

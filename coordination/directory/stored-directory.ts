@@ -1,10 +1,11 @@
 /** Reads and rewrites the whole directory in the coordination store. */
 import { batches } from '../../core/collections/batches.ts'
 import { GrapevineError } from '../../core/errors.ts'
+import { isCount } from '../../core/json-value.ts'
 import type { CoordinationOperation } from '../../core/ports/coordination-store.ts'
 import { directoryLimits, type DirectoryHead } from '../../core/ports/directory.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
-import { encodeRecord, isCount, parseRecord } from '../records/json-record.ts'
+import { encodeRecord, parseRecord } from '../records/json-record.ts'
 import type { CoordinationKeys } from '../records/keys.ts'
 import type { SettingKind } from '../settings/setting-kind.ts'
 import { isAbsent, isAtRevision, resultOf } from '../store/store-calls.ts'

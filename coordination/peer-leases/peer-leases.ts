@@ -9,6 +9,7 @@
  * unless the store was replaced or an operator has declared the incarnation ended (`grapevine nodes fence`, a data import).
  */
 import type { Incarnation, NodeId } from '../../core/ids.ts'
+import { isCount, type Fields } from '../../core/json-value.ts'
 import type { Member } from '../../core/ports/membership.ts'
 import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import { AbsentIncarnations } from './absent-incarnations.ts'
@@ -20,7 +21,6 @@ import { WitnessList } from './witness-list.ts'
 import type { Registration } from '../members/registration.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'
 import type { SessionChannel } from '../transfer/session-channel.ts'
-import { isCount, type Fields } from '../records/json-record.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
 interface PeerLeasesContext extends CoordinationContext {

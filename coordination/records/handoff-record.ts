@@ -1,5 +1,6 @@
-import { isNodeId, type ClientId, type FencingToken, type NodeId } from '../../core/ids.ts'
-import { encodeRecord, isCount, parseRecord } from './json-record.ts'
+import { isNodeIdValue, type ClientId, type FencingToken, type NodeId } from '../../core/ids.ts'
+import { isCount, listOf } from '../../core/json-value.ts'
+import { encodeRecord, parseRecord } from './json-record.ts'
 
 /**
  * A request for a session. The claimant writes it to `handoff/<owner>/…` when it has no link to the session's owner:
@@ -31,6 +32,7 @@ export type HandoffAnswer = (typeof ANSWERS)[number]
 
 /** A request lists at most this many linked nodes. */
 const REACHES_MAX = 64
+const isNodeList = listOf(isNodeIdValue, REACHES_MAX)
 
 export function encodeHandoffRequest(request: HandoffRequest): Uint8Array {
   const { clientId, token, cleanStart, reaches, ageMs, canConfirm } = request
@@ -64,9 +66,4 @@ export function encodeHandoffAnswer(answer: HandoffAnswer): Uint8Array {
 export function decodeHandoffAnswer(value: Uint8Array): HandoffAnswer | undefined {
   const { answer } = parseRecord(value) ?? {}
   return ANSWERS.find(candidate => candidate === answer)
-}
-
-function isNodeList(value: unknown): value is NodeId[] {
-  if (!Array.isArray(value) || value.length > REACHES_MAX) return false
-  return value.every(item => typeof item === 'string' && isNodeId(item))
 }

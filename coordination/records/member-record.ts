@@ -1,18 +1,55 @@
-import { isNodeId, type Incarnation, type NodeId } from '../../core/ids.ts'
+import { isNodeId, isNodeIdValue, type Incarnation, type NodeId } from '../../core/ids.ts'
+import { isInteger, isNumber, isObject, isString, listOf, objectOf } from '../../core/json-value.ts'
+import { oneOf, optional, requiredFields, validFields } from '../../core/json-value.ts'
 import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
-import type {
-  Member,
-  MemberReplica,
-  MemberDescription,
-  MemberLoad,
-  MemberState,
-  SettingFingerprints,
-} from '../../core/ports/membership.ts'
+import type { Member, MemberDescription, SettingFingerprints } from '../../core/ports/membership.ts'
 import { isStorePosition } from '../../core/store-position.ts'
-import { encodeRecord, isFields, parseRecord } from './json-record.ts'
+import { encodeRecord, parseRecord } from './json-record.ts'
 
-const STATES: readonly MemberState[] = ['joining', 'ready', 'draining']
 const ADDRESSES_MAX = 64
+
+export const isAddressList = listOf(isString, ADDRESSES_MAX)
+const isTrue = oneOf(true)
+const syncShape = { at: optional(isNodeIdValue), behindSinceMs: optional(isInteger) }
+
+const requiredShape = {
+  peerId: isString,
+  addresses: isAddressList,
+  state: oneOf('joining', 'ready', 'draining'),
+  version: isString,
+  mqttAddress: isString,
+  adminUrl: isString,
+  startedAtMs: isNumber,
+}
+
+/** An invalid value of one of these fields counts as absent. */
+const optionalShape = {
+  isPending: isTrue,
+  dataDirId: isString,
+  lockId: isString,
+  gaps: listOf(isStorePosition),
+  replicasSetAside: isNumber,
+  claimedEpoch: isNumber,
+  load: objectOf({ connections: isInteger, sessions: isInteger, subscriptions: isInteger }),
+  health: isString,
+  lacksHeadroom: isTrue,
+  isDiskStalled: isTrue,
+  isDiskDepleted: isTrue,
+  isHandingOver: isTrue,
+  damage: isString,
+  progress: isString,
+  access: isString,
+  settings: isFingerprints,
+  machine: isNodeIdValue,
+  isDedicated: isTrue,
+  zone: isNodeIdValue,
+  wantsThreeCopies: isTrue,
+  copy: objectOf({ ...syncShape, replicas: optional(listOf(objectOf(syncShape))) }),
+  standIn: isNodeIdValue,
+  protocolLevel: isNumber,
+  routedResizeNumber: isNumber,
+  retainedRole: oneOf('leaving', 'reader', 'loading'),
+}
 
 /** Encodes a member key's value as JSON, so that it is readable with `etcdctl get`. */
 export function encodeMember({ routedResizeNumber, ...description }: MemberDescription): Uint8Array {
@@ -26,52 +63,10 @@ export function decodeMember(
   value: Uint8Array,
 ): Member | undefined {
   const fields = parseRecord(value)
-  if (fields === undefined || !isNodeId(nodeId)) return undefined
-  const { peerId, addresses, state, version, mqttAddress, adminUrl, startedAtMs } = fields
-  if (typeof peerId !== 'string' || typeof version !== 'string' || typeof mqttAddress !== 'string')
-    return undefined
-  if (typeof adminUrl !== 'string' || typeof startedAtMs !== 'number') return undefined
-  if (!isAddressList(addresses)) return undefined
-  const known = STATES.find(candidate => candidate === state)
-  if (known === undefined) return undefined
-  const { dataDirId, claimedEpoch, health, access, machine, zone, copy, standIn } = fields
-  const { lockId, gaps, replicasSetAside } = fields
-  return {
-    nodeId,
-    incarnation,
-    peerId,
-    addresses,
-    state: known,
-    version,
-    mqttAddress,
-    adminUrl,
-    startedAtMs,
-    ...(fields['isPending'] === true ? { isPending: true } : {}),
-    ...(typeof dataDirId === 'string' ? { dataDirId } : {}),
-    ...(typeof lockId === 'string' ? { lockId } : {}),
-    ...(Array.isArray(gaps) && gaps.every(isStorePosition) ? { gaps } : {}),
-    ...(typeof replicasSetAside === 'number' ? { replicasSetAside } : {}),
-    ...(typeof claimedEpoch === 'number' ? { claimedEpoch } : {}),
-    ...(isLoad(fields['load']) ? { load: fields['load'] } : {}),
-    ...(typeof health === 'string' ? { health } : {}),
-    ...(fields['lacksHeadroom'] === true ? { lacksHeadroom: true } : {}),
-    ...(fields['isDiskStalled'] === true ? { isDiskStalled: true } : {}),
-    ...(fields['isDiskDepleted'] === true ? { isDiskDepleted: true } : {}),
-    ...(fields['isHandingOver'] === true ? { isHandingOver: true } : {}),
-    ...(typeof fields['damage'] === 'string' ? { damage: fields['damage'] } : {}),
-    ...(typeof fields['progress'] === 'string' ? { progress: fields['progress'] } : {}),
-    ...(typeof access === 'string' ? { access } : {}),
-    ...(isFingerprints(fields['settings']) ? { settings: fields['settings'] } : {}),
-    ...(typeof machine === 'string' && isNodeId(machine) ? { machine } : {}),
-    ...(fields['isDedicated'] === true ? { isDedicated: true } : {}),
-    ...(typeof zone === 'string' && isNodeId(zone) ? { zone } : {}),
-    ...(fields['wantsThreeCopies'] === true ? { wantsThreeCopies: true } : {}),
-    ...(isMemberReplica(copy) ? { copy } : {}),
-    ...(typeof standIn === 'string' && isNodeId(standIn) ? { standIn } : {}),
-    ...(typeof fields['protocolLevel'] === 'number' ? { protocolLevel: fields['protocolLevel'] } : {}),
-    ...(typeof fields['routedGrowth'] === 'number' ? { routedResizeNumber: fields['routedGrowth'] } : {}),
-    ...(isRetainedRole(fields['retainedRole']) ? { retainedRole: fields['retainedRole'] } : {}),
-  }
+  const required = requiredFields(fields, requiredShape)
+  if (required === undefined || !isNodeId(nodeId)) return undefined
+  const renamed = { ...fields, routedResizeNumber: fields?.['routedGrowth'] }
+  return { nodeId, incarnation, ...required, ...validFields(renamed, optionalShape) }
 }
 
 /** Returns the entries of the members that are not pending. */
@@ -79,37 +74,6 @@ export function withoutPending(entries: readonly CoordinationEntry[]): readonly 
   return entries.filter(({ value }) => parseRecord(value)?.['isPending'] !== true)
 }
 
-function isRetainedRole(value: unknown): value is Member['retainedRole'] {
-  return value === 'leaving' || value === 'reader' || value === 'loading'
-}
-
 function isFingerprints(value: unknown): value is SettingFingerprints {
-  return isFields(value) && Object.values(value).every(item => typeof item === 'string')
-}
-
-function isLoad(value: unknown): value is MemberLoad {
-  if (!isFields(value)) return false
-  const { connections, sessions, subscriptions } = value
-  return [connections, sessions, subscriptions].every(count => Number.isSafeInteger(count))
-}
-
-function isMemberReplica(value: unknown): value is MemberReplica {
-  if (!isFields(value)) return false
-  const { replicas = [] } = value
-  return isSyncState(value) && Array.isArray(replicas) && replicas.every(isSyncState)
-}
-
-function isSyncState(value: unknown): boolean {
-  if (!isFields(value)) return false
-  const { at, behindSinceMs } = value
-  return (
-    (at === undefined || (typeof at === 'string' && isNodeId(at))) &&
-    (behindSinceMs === undefined || Number.isSafeInteger(behindSinceMs))
-  )
-}
-
-export function isAddressList(value: unknown): value is string[] {
-  return (
-    Array.isArray(value) && value.length <= ADDRESSES_MAX && value.every(item => typeof item === 'string')
-  )
+  return isObject(value) && Object.values(value).every(isString)
 }

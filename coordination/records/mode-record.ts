@@ -5,6 +5,8 @@
  * so an acknowledgement of one phase is never mistaken for that of another.
  */
 import type { NodeId } from '../../core/ids.ts'
+import { isFiniteNumber, isInteger, isObject, isString } from '../../core/json-value.ts'
+import { listOf, oneOf, optional, requiredFields, where } from '../../core/json-value.ts'
 import type {
   FeedPlan,
   PastSwitch,
@@ -13,10 +15,9 @@ import type {
   SwitchStatus,
 } from '../../core/ports/subscription-mode.ts'
 import type { SettingKind } from '../settings/setting-kind.ts'
-import { encodeRecord, isFields, parseRecord } from './json-record.ts'
+import { encodeRecord, parseRecord } from './json-record.ts'
 
 export const SWITCH_PHASES: readonly SwitchPhase[] = ['write-both', 'compare', 'cut-over', 'stop-old']
-const MODES: readonly SubscriptionMode[] = ['gossip', 'etcd']
 const MEMBERS_MAX = 4096
 
 export interface RecordedSwitch extends Omit<SwitchStatus, 'done' | 'members'> {
@@ -36,6 +37,20 @@ export interface ModeAck {
   readonly epoch: number
   readonly compared: readonly string[]
   readonly fault: string | undefined
+}
+
+const isMode = oneOf('gossip', 'etcd')
+const isEpoch = where(isInteger, epoch => epoch >= 1)
+const isTexts = listOf(isString, MEMBERS_MAX)
+
+const switchShape = {
+  from: isMode,
+  to: isMode,
+  phase: oneOf(...SWITCH_PHASES),
+  startedAtMs: isFiniteNumber,
+  phaseAtMs: isFiniteNumber,
+  requestedBy: isString,
+  lives: isTexts,
 }
 
 export const modeSetting: SettingKind = {
@@ -66,16 +81,13 @@ export function encodeAck(ack: ModeAck): Uint8Array {
 export function decodeMode(value: Uint8Array): ModeRecord | undefined {
   const { mode, epoch, current, last } = parseRecord(value) ?? {}
   if (!isMode(mode) || !isEpoch(epoch)) return undefined
-  const under = current === undefined ? undefined : decodeSwitch(current)
-  if (current !== undefined && (under === undefined || under.from !== mode)) return undefined
+  const under = requiredFields(current, switchShape)
+  if (current !== undefined && (under?.from !== mode || under.to === mode)) return undefined
   return { mode, epoch, current: under, last: decodePast(last) }
 }
 
 export function decodeAck(value: Uint8Array): ModeAck | undefined {
-  const { epoch, compared, fault } = parseRecord(value) ?? {}
-  if (!isEpoch(epoch) || !isTexts(compared)) return undefined
-  if (fault !== undefined && typeof fault !== 'string') return undefined
-  return { epoch, compared, fault }
+  return requiredFields(parseRecord(value), { epoch: isEpoch, compared: isTexts, fault: optional(isString) })
 }
 
 /** Returns the channels (gossip, etcd) on which a node must write, read and compare subscriptions under this record. */
@@ -149,38 +161,11 @@ function ended(
   return { mode: reason === undefined ? to : from, epoch: epoch + 1, current: undefined, last }
 }
 
-function decodeSwitch(value: unknown): RecordedSwitch | undefined {
-  if (!isFields(value)) return undefined
-  const { from, to, phase: name, startedAtMs, phaseAtMs, requestedBy, lives } = value
-  const phase = SWITCH_PHASES.find(candidate => candidate === name)
-  if (!isMode(from) || !isMode(to) || phase === undefined || from === to) return undefined
-  if (!isTime(startedAtMs) || !isTime(phaseAtMs)) return undefined
-  if (typeof requestedBy !== 'string' || !isTexts(lives)) return undefined
-  return { from, to, phase, startedAtMs, phaseAtMs, requestedBy, lives }
-}
-
 function decodePast(value: unknown): PastSwitch | undefined {
-  if (!isFields(value)) return undefined
+  if (!isObject(value)) return undefined
   const { epoch, from, to, outcome, reason, startedAtMs, endedAtMs } = value
-  if (!isEpoch(epoch) || !isMode(from) || !isMode(to) || !isTime(startedAtMs) || !isTime(endedAtMs))
-    return undefined
+  if (!isEpoch(epoch) || !isMode(from) || !isMode(to)) return undefined
+  if (!isFiniteNumber(startedAtMs) || !isFiniteNumber(endedAtMs)) return undefined
   if (outcome !== 'switched' && outcome !== 'aborted') return undefined
-  const why = typeof reason === 'string' ? reason : undefined
-  return { epoch, from, to, outcome, reason: why, startedAtMs, endedAtMs }
-}
-
-function isMode(value: unknown): value is SubscriptionMode {
-  return MODES.some(mode => mode === value)
-}
-
-function isEpoch(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 1
-}
-
-function isTime(value: unknown): value is number {
-  return typeof value === 'number' && Number.isFinite(value)
-}
-
-function isTexts(value: unknown): value is string[] {
-  return Array.isArray(value) && value.length <= MEMBERS_MAX && value.every(item => typeof item === 'string')
+  return { epoch, from, to, outcome, reason: isString(reason) ? reason : undefined, startedAtMs, endedAtMs }
 }

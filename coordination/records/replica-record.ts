@@ -1,8 +1,10 @@
-import { isNodeId, type Incarnation, type NodeId } from '../../core/ids.ts'
+import { isNodeIdValue, type Incarnation, type NodeId } from '../../core/ids.ts'
+import { isInteger, isNumber, isString, listOf, objectOf } from '../../core/json-value.ts'
+import { requiredFields, validFields } from '../../core/json-value.ts'
 import type { NamedReplica } from '../../core/ports/replication/in-sync-record.ts'
 import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
 import type { PrimaryDiskMark } from '../../core/ports/storage/epoch-memory.ts'
-import { encodeRecord, isFields, parseRecord } from './json-record.ts'
+import { encodeRecord, parseRecord } from './json-record.ts'
 
 /** Which disk holds a node's current data, and which replicas are eligible for failover (PROTOCOL 16). Not leased. */
 export interface ReplicaRecord {
@@ -24,26 +26,23 @@ export interface ReplicaRecord {
   readonly leftAt?: number
 }
 
+const requiredShape = {
+  nonce: isString,
+  epoch: isInteger,
+  generation: isInteger,
+  disks: listOf(isString),
+  copies: listOf(objectOf({ nodeId: isNodeIdValue, name: isString })),
+}
+const optionalShape = { standIn: isString, promotedBy: isNumber, leftAt: isNumber }
+
 export function encodeReplicaRecord(record: ReplicaRecord): Uint8Array {
   return encodeRecord(record)
 }
 
 export function decodeReplicaRecord({ value }: Pick<CoordinationEntry, 'value'>): ReplicaRecord | undefined {
-  const { nonce, epoch, generation, disks, standIn, promotedBy, copies, leftAt } = parseRecord(value) ?? {}
-  if (typeof nonce !== 'string' || !Array.isArray(disks) || !disks.every(disk => typeof disk === 'string'))
-    return undefined
-  if (!Number.isSafeInteger(epoch) || !Number.isSafeInteger(generation)) return undefined
-  if (!Array.isArray(copies) || !copies.every(isNamedReplica)) return undefined
-  return {
-    nonce,
-    epoch: epoch as number,
-    generation: generation as number,
-    disks,
-    copies,
-    ...(typeof standIn === 'string' ? { standIn } : {}),
-    ...(typeof promotedBy === 'number' ? { promotedBy } : {}),
-    ...(typeof leftAt === 'number' ? { leftAt } : {}),
-  }
+  const fields = parseRecord(value)
+  const required = requiredFields(fields, requiredShape)
+  return required && { ...required, ...validFields(fields, optionalShape) }
 }
 
 /** True if the record is older than `diskMark`, the epoch and generation saved on this disk: the store was restored from a backup. */
@@ -60,10 +59,4 @@ const DISKS_MAX = 16
 
 export function withDisk(disks: readonly string[], disk: string): readonly string[] {
   return [...disks.filter(other => other !== disk), disk].slice(-DISKS_MAX)
-}
-
-function isNamedReplica(value: unknown): value is NamedReplica {
-  if (!isFields(value)) return false
-  const { nodeId, name } = value
-  return typeof nodeId === 'string' && isNodeId(nodeId) && typeof name === 'string'
 }

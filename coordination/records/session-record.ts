@@ -1,13 +1,15 @@
 import type { FencingToken, Incarnation, NodeId } from '../../core/ids.ts'
+import { isCount, oneOf } from '../../core/json-value.ts'
 import type {
   CoordinationEntry,
   CoordinationOperation,
   CoordinationOperationResult,
 } from '../../core/ports/coordination-store.ts'
 import { entryOf } from '../store/store-calls.ts'
-import { isCount, parseRecord } from './json-record.ts'
+import { parseRecord } from './json-record.ts'
 
 const ORIGINS = ['new', 'reconnect', 'moved', 'clean', 'owner-lost', 'reclaimed'] as const
+const isOrigin = oneOf(...ORIGINS)
 
 /**
  * How the owner acquired the session. `new`: it had no owner. `reconnect`: the same node already owned it.
@@ -82,8 +84,4 @@ export function decodeOwnership({ value, modRevision }: CoordinationEntry): Stor
 export function ownershipOf(result: CoordinationOperationResult | undefined): StoredOwnership | undefined {
   const entry = entryOf(result)
   return entry && decodeOwnership(entry)
-}
-
-function isOrigin(value: unknown): value is OwnershipOrigin {
-  return (ORIGINS as readonly unknown[]).includes(value)
 }

@@ -6,11 +6,12 @@
  * closes the link.
  */
 import type { Incarnation, NodeId } from '../../core/ids.ts'
+import { type Fields } from '../../core/json-value.ts'
 import { limits } from '../../core/limits.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
 import { RateLimit } from '../../core/rate-limit.ts'
-import { parseRecord, type Fields } from '../records/json-record.ts'
+import { parseRecord } from '../records/json-record.ts'
 import type { PartWriter } from '../records/part-writer.ts'
 import { AttachedPayloads, ATTACHMENTS_BYTE } from './attached-payloads.ts'
 import { Piggybacking } from './piggybacking.ts'

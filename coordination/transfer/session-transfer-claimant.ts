@@ -6,6 +6,7 @@
  * disk; frames for a request that is not pending are dropped.
  */
 import type { ClientId, FencingToken, NodeId } from '../../core/ids.ts'
+import { isCount, type Fields } from '../../core/json-value.ts'
 import { limits } from '../../core/limits.ts'
 import { OVERLOAD_WAIT_MS } from '../../core/ports/admission.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
@@ -17,7 +18,6 @@ import type { IncarnationRef } from '../records/keys.ts'
 import { migrationTimeout } from './migration-timeouts.ts'
 import type { SessionChannel, SessionFrame } from './session-channel.ts'
 import { PartReader } from '../records/part-reader.ts'
-import { isCount, type Fields } from '../records/json-record.ts'
 
 /**
  * `consent`: the owner has stopped serving the session, and the session's persistent state, if held and wanted, is staged here. `retry`:

@@ -7,6 +7,7 @@
  * rewritten, and its state is deleted only when the new owner has it on disk or no node can need it.
  */
 import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../core/ids.ts'
+import { isCount, type Fields } from '../../core/json-value.ts'
 import { limits } from '../../core/limits.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
@@ -23,7 +24,6 @@ import { SNAPSHOT_BYTE } from './session-transfer-claimant.ts'
 import { migrationTimeout, timeoutFactor } from './migration-timeouts.ts'
 import { TailTurns } from './tail-turns.ts'
 import { isJoin, TransferTail, type TailPorts } from './session-transfer-tail.ts'
-import { isCount, type Fields } from '../records/json-record.ts'
 
 type Consent = 'consent' | 'retry'
 type OwnerPorts = TailPorts & { readonly transport: PeerTransport }

@@ -9,6 +9,7 @@
  * position; the old routes are withdrawn only when no message depends on them any more.
  */
 import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../core/ids.ts'
+import { isCount, objectOf, optional, type Fields } from '../../core/json-value.ts'
 import { limits } from '../../core/limits.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { PeerAddress } from '../../core/ports/peer-transport.ts'
@@ -20,7 +21,6 @@ import type { SessionChannel } from './session-channel.ts'
 import type { SessionOutcomes } from '../claims/session-outcome.ts'
 import { PartWriter } from '../records/part-writer.ts'
 import type { TailTurns, WaitingTail } from './tail-turns.ts'
-import { isCount, isFields, type Fields } from '../records/json-record.ts'
 
 export const TAIL_BYTE = 2
 
@@ -348,10 +348,7 @@ export class TransferTail implements WaitingTail {
 }
 
 /** Validates a frame's `lastJoin`: the epoch and revision of the latest member join that the sender has seen. Older releases omit it. */
-export function isJoin(value: unknown): value is FencingToken | undefined {
-  if (value === undefined) return true
-  return isFields(value) && isCount(value['epoch']) && isCount(value['revision'])
-}
+export const isJoin = optional(objectOf({ epoch: isCount, revision: isCount }))
 
 /** Returns how many messages go into one frame. The last of them may take it beyond `limits.tailFrameBytes`. */
 function fittingCount(messages: readonly QueuedRecord[]): number {

@@ -5,6 +5,7 @@
  * a session's owner; the claimant's compare-and-swap of the ownership record does. coordination/WIRE.md describes the frames.
  */
 import type { ClientId, FencingToken, Incarnation, NodeId } from '../../core/ids.ts'
+import { isCount, type Fields } from '../../core/json-value.ts'
 import { limits } from '../../core/limits.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
@@ -19,7 +20,6 @@ import { PartReader } from '../records/part-reader.ts'
 import { TransferClaimant, type ConsentAnswer } from './session-transfer-claimant.ts'
 import { TransferOwner } from './session-transfer-owner.ts'
 import { COMPLETE_WITH_JOIN, TAIL_BYTE, tailEnds } from './session-transfer-tail.ts'
-import { isCount, type Fields } from '../records/json-record.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
 export interface TransferContext extends Omit<CoordinationContext, 'logger'>, OutcomesContext {

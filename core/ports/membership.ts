@@ -20,15 +20,15 @@ export interface MemberLoad {
 /** State of one replica of a member's store on another machine (PROTOCOL 16). */
 export interface ReplicaSyncState {
   /** The current or intended replica host; absent if no host is available. */
-  readonly at?: NodeId
+  readonly at?: NodeId | undefined
   /** When the replica fell out of sync, in wall clock ms; absent while it is in sync. */
-  readonly behindSinceMs?: number
+  readonly behindSinceMs?: number | undefined
 }
 
 /** State of a member's replication. With several replicas, the inherited fields describe an in-sync one if there is any. */
 export interface MemberReplica extends ReplicaSyncState {
   /** The state of each replica; present only with a replication factor of 3. */
-  readonly replicas?: readonly ReplicaSyncState[]
+  readonly replicas?: readonly ReplicaSyncState[] | undefined
   /** True if the replica is out of sync and `sessions.inSyncReplicasMin` therefore blocks the acknowledgement of durable writes. */
   readonly isAwaited?: boolean
 }

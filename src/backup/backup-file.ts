@@ -14,7 +14,8 @@ import { stat } from 'node:fs/promises'
 import { pipeline } from 'node:stream'
 import { createGunzip } from 'node:zlib'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
-import { isNodeId, type NodeId, type DataDirIdentity } from '../../core/ids.ts'
+import { isNodeIdValue, type NodeId, type DataDirIdentity } from '../../core/ids.ts'
+import { isInteger, isString, listOf, objectOf, oneOf, where } from '../../core/json-value.ts'
 import type { StorePage } from '../../core/ports/storage/store.ts'
 import { ByteReader } from '../../core/byte-reader.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
@@ -25,6 +26,14 @@ export interface BackupHeader extends DataDirIdentity {
   readonly version: string
   readonly takenAtMs: number
 }
+
+const isHeader = objectOf({
+  cluster: isString,
+  node: isNodeIdValue,
+  coordination: oneOf('embedded', 'etcd'),
+  members: where(listOf(isNodeIdValue), members => members.length > 0),
+  takenAtMs: isInteger,
+})
 
 const SIGNATURE = 'grapevine backup '
 const FIRST_LINE = `${SIGNATURE}1\n`
@@ -173,19 +182,9 @@ export async function verifyBackup(file: string): Promise<{ header: BackupHeader
 }
 
 function decodeHeader(json: Buffer): BackupHeader {
-  const header = JSON.parse(String(json)) as Record<keyof BackupHeader, unknown>
-  const { cluster, node, coordination, members, takenAtMs } = header
-  const isId = (id: unknown): boolean => typeof id === 'string' && isNodeId(id)
-  const isValid =
-    typeof cluster === 'string' &&
-    isId(node) &&
-    (coordination === 'embedded' || coordination === 'etcd') &&
-    Array.isArray(members) &&
-    members.length > 0 &&
-    members.every(isId) &&
-    Number.isSafeInteger(takenAtMs)
-  if (!isValid) throw new Error('the header is malformed')
-  return header as BackupHeader
+  const header = JSON.parse(String(json)) as BackupHeader
+  if (!isHeader(header)) throw new Error('the header is malformed')
+  return header
 }
 
 function invalid(message: string): GrapevineError {

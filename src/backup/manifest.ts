@@ -2,7 +2,8 @@
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
-import { isNodeId } from '../../core/ids.ts'
+import { isNodeIdValue } from '../../core/ids.ts'
+import { isInteger, listOf, objectOf, type Fields } from '../../core/json-value.ts'
 
 export interface Manifest {
   readonly cluster: string
@@ -14,6 +15,8 @@ export interface Manifest {
 
 const MANIFEST_FILE = 'manifest.json'
 const FORMAT = 1
+
+const isNodeList = listOf(objectOf({ nodeId: isNodeIdValue, takenAtMs: isInteger }))
 
 export function nodeFile(dir: string, nodeId: string): string {
   return join(dir, `${nodeId}.backup`)
@@ -27,13 +30,9 @@ export function writeManifest(dir: string, manifest: Manifest): Promise<void> {
 /** Throws BACKUP_INVALID. */
 export async function readManifest(dir: string): Promise<Manifest> {
   try {
-    const manifest = JSON.parse(await readFile(join(dir, MANIFEST_FILE), 'utf8')) as Record<
-      string,
-      unknown
-    > | null
+    const manifest = JSON.parse(await readFile(join(dir, MANIFEST_FILE), 'utf8')) as Fields | null
     if (manifest?.['format'] !== FORMAT) throw new Error('unknown format')
-    if (!Array.isArray(manifest['nodes']) || !manifest['nodes'].every(isNodeEntry))
-      throw new Error('malformed list of nodes')
+    if (!isNodeList(manifest['nodes'])) throw new Error('malformed list of nodes')
     return manifest as unknown as Manifest
   } catch (error) {
     throw new GrapevineError(
@@ -42,12 +41,4 @@ export async function readManifest(dir: string): Promise<Manifest> {
         'use a directory written by grapevine backup --all, or name the file of one node',
     )
   }
-}
-
-function isNodeEntry(entry: Record<string, unknown> | null): boolean {
-  return (
-    typeof entry?.['nodeId'] === 'string' &&
-    isNodeId(entry['nodeId']) &&
-    Number.isSafeInteger(entry['takenAtMs'])
-  )
 }

@@ -1,5 +1,6 @@
 /** The stored form of queue and connector declarations, and the order of their versions. */
-import { encodeRecord, isFields, parseRecord, type Fields } from '../../coordination/records/json-record.ts'
+import { isNumber, isObject, isString, listOf, objectOf, oneOf, where } from '../../core/json-value.ts'
+import { encodeRecord, parseRecord } from '../../coordination/records/json-record.ts'
 import type { FollowedKind } from '../../coordination/settings/setting-kind.ts'
 import type { QueueDeclaration } from '../../core/ports/queues.ts'
 import { fromStoredConnector } from '../../core/queues/connector-queue.ts'
@@ -19,6 +20,18 @@ export type QueueRecord = QueueDeclaration | Tombstone
 /** Record name of the cluster-wide counter of queue resizes. It is not a valid queue name. */
 export const RESIZE_COUNTER = '#growth'
 
+const isPositive = where(isNumber, number => number > 0)
+const isDeclaration = objectOf({
+  name: isString,
+  id: isString,
+  filters: listOf(isString),
+  maxBytes: isPositive,
+  inflightMax: isPositive,
+  answerMs: isPositive,
+  attemptsMax: isPositive,
+})
+const isTombstone = objectOf({ name: isString, id: oneOf(undefined), former: listOf(isString) })
+
 export const queueSetting: FollowedKind<QueueRecord> = {
   name: 'queues',
   prefix: ({ root }) => `${root}queues/`,
@@ -34,7 +47,7 @@ export const queueSetting: FollowedKind<QueueRecord> = {
 
   decode(bytes, name) {
     const outer = parseRecord(bytes)
-    const record = isFields(outer?.['partitioned']) ? outer['partitioned'] : outer
+    const record = isObject(outer?.['partitioned']) ? outer['partitioned'] : outer
     if (record?.['name'] !== name) return undefined
     if (!isDeclaration(record)) return isTombstone(record) ? record : undefined
     const declaration = declarationFormat.fromJson(record)
@@ -70,21 +83,4 @@ export const queueSetting: FollowedKind<QueueRecord> = {
 
 export function counterOf(value: Uint8Array | undefined): number {
   return Number(new TextDecoder().decode(value)) || 0
-}
-
-function isDeclaration(record: object): record is QueueDeclaration {
-  const { name, id, filters, maxBytes, inflightMax, answerMs, attemptsMax } = record as Fields
-  const numbers = [maxBytes, inflightMax, answerMs, attemptsMax]
-  return (
-    typeof name === 'string' &&
-    typeof id === 'string' &&
-    Array.isArray(filters) &&
-    filters.every(filter => typeof filter === 'string') &&
-    numbers.every(number => typeof number === 'number' && number > 0)
-  )
-}
-
-function isTombstone(record: object): record is Tombstone {
-  const { former, id } = record as Fields
-  return id === undefined && Array.isArray(former) && former.every(one => typeof one === 'string')
 }

@@ -1,6 +1,7 @@
 import { errorMessage } from '../../core/errors.ts'
+import { isInteger, isString, listOf } from '../../core/json-value.ts'
 import { partialFormat } from '../../core/json-format.ts'
-import type { EpochMark, EpochMemory } from '../../core/ports/storage/epoch-memory.ts'
+import type { EpochMark, EpochMemory, OwnerClaims } from '../../core/ports/storage/epoch-memory.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { Store } from '../../core/ports/storage/store.ts'
 import { corrupt, sealBody, unsealBody } from './record-seal.ts'
@@ -10,6 +11,7 @@ const KEY = 'coordination/epoch'
 const UNSEALED = '{'.charCodeAt(0)
 
 const markFormat = partialFormat<EpochMark>({ resizeNumber: 'growth' })
+const isOwnerClaims = listOf(isOwnerClaim)
 
 /**
  * Stores the `EpochMark` (the coordination store's last known epoch and revision, and related state) as JSON in one checksummed record.
@@ -67,17 +69,8 @@ export class StoreEpochMemory implements EpochMemory {
   }
 }
 
-function isOwnerClaims(value: unknown): boolean {
-  return (
-    Array.isArray(value) &&
-    value.every(
-      (item: unknown) =>
-        Array.isArray(item) &&
-        typeof item[0] === 'string' &&
-        Number.isSafeInteger(item[1]) &&
-        item.length === 2,
-    )
-  )
+function isOwnerClaim(value: unknown): value is OwnerClaims[number] {
+  return Array.isArray(value) && value.length === 2 && isString(value[0]) && isInteger(value[1])
 }
 
 function parse(json: Uint8Array): Partial<EpochMark> {
