@@ -10,9 +10,6 @@ import { StoreSeenJournal } from './store-seen-journal.ts'
 import { StoreSessionJournal } from './store-session-journal.ts'
 import { StoreTimelineMemory } from './store-timeline-memory.ts'
 
-/** All journals that share a broker's local store. */
-export type StoreJournals = Readonly<ReturnType<typeof storeJournals>>
-
 interface JournalOptions {
   /** The store that `store` wraps. Without it, the retained index has no checkpoint. */
   readonly disk?: CheckpointDisk
