@@ -3,7 +3,7 @@ import { limits } from '../../core/limits.ts'
 const LENGTH_BYTES = 4
 const NO_BYTES = new Uint8Array(0)
 
-/** Sized so that a chunk plus its yamux header fits in one Noise message (65,519 bytes of plaintext). */
+/** A chunk fits in one muxer frame. */
 const CHUNK_BYTES = 65_504
 /** Size up to which `pushPiece` extends a frame: large enough to amortize its header, small enough to be rarely split across reads. */
 const PIECES_BYTES_MAX = 16 * 1024

@@ -5,7 +5,6 @@ import type { Identify } from '@libp2p/identify'
 import type { Connection, Libp2p, PrivateKey, Stream } from '@libp2p/interface'
 import { peerIdFromString } from '@libp2p/peer-id'
 import { tcp } from '@libp2p/tcp'
-import { yamux } from '@libp2p/yamux'
 import { multiaddr } from '@multiformats/multiaddr'
 import { createLibp2p } from 'libp2p'
 import type { Libp2pOptions } from 'libp2p'
@@ -16,7 +15,6 @@ import type { PeerAddress, PeerChannel } from '../../core/ports/peer-transport.t
 import { streamCarrier } from './channel-carrier.ts'
 import { ChannelStream, nullListener } from './channel-stream.ts'
 import { channelProtocol, peerChannels } from './hello-codec.ts'
-import { lazyNoise } from './lazy-noise.ts'
 import { MemberGater, splitPeerId } from './member-gater.ts'
 import type { PeerRoute } from './peer-route.ts'
 import { tlsEncrypter } from './tls-encrypter.ts'
@@ -202,8 +200,7 @@ export async function createMeshHost<Pubsub>(options: MeshHostOptions<Pubsub>): 
         announceFilter: own => [...preferredAddresses.map(address => multiaddr(address)), ...own],
       },
       transports: [tcp({ backlog: limits.listenBacklog, dialOpts: DIAL_OPTIONS })],
-      connectionEncrypters: [tlsEncrypter(peerId => gater.denyInboundEncryptedConnection(peerId)), lazyNoise],
-      streamMuxers: [yamux()],
+      connectionEncrypters: [tlsEncrypter(peerId => gater.denyInboundEncryptedConnection(peerId))],
       connectionGater: gater,
       connectionManager: {
         maxConnections: CONNECTIONS_MAX,

@@ -1,6 +1,5 @@
 /**
- * Encrypts connections between nodes with Node's TLS 1.3 and multiplexes them with `LeanMuxer` (WIRE.md). If either end
- * lacks this protocol, the connection uses Noise and yamux.
+ * Encrypts connections between nodes with Node's TLS 1.3 and multiplexes them with `LeanMuxer` (WIRE.md).
  *
  * Certificates are not verified. After the TLS handshake, each end proves its peer id by signing the session's channel
  * binding (RFC 9266) with its host key.

@@ -145,7 +145,7 @@ describe('MeshHost', () => {
   it('still accepts a member after other sockets sent garbage or were reset during the handshake', async () => {
     const target = await host({})
     const port = Number(/tcp\/(\d+)/.exec(target.addresses[0] ?? '')?.[1])
-    const opening = Buffer.from('\x13/multistream/1.0.0\n\x07/noise\n')
+    const opening = Buffer.from('\x13/multistream/1.0.0\n\x11/grapevine/tls/1\n')
     const sockets = Array.from({ length: 60 }, async (_, i) => {
       const socket = connect(port, '127.0.0.1').resume()
       socket.on('error', () => undefined)

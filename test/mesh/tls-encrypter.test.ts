@@ -2,15 +2,9 @@ import assert from 'node:assert/strict'
 import type { Socket } from 'node:net'
 import tls from 'node:tls'
 import { generateKeyPair } from '@libp2p/crypto/keys'
-import { identify } from '@libp2p/identify'
 import type { MultiaddrConnection, SecuredConnection } from '@libp2p/interface'
-import { noise } from '@libp2p/noise'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
-import { tcp } from '@libp2p/tcp'
 import { multiaddrConnectionPair } from '@libp2p/utils'
-import { yamux } from '@libp2p/yamux'
-import { multiaddr } from '@multiformats/multiaddr'
-import { createLibp2p } from 'libp2p'
 import { tlsEncrypter } from '../../src/mesh/tls-encrypter.ts'
 import { until } from '../contract/harness.ts'
 import { MeshHarness } from './mesh-harness.ts'
@@ -67,30 +61,6 @@ describe('a connection between hosts', () => {
     a.admit([peer])
     await assert.rejects(a.connect(peer, signal))
     assert.deepEqual(opened, [])
-  })
-
-  it('falls back to Noise with a host that lacks TLS, whichever end dials', async () => {
-    const { host } = await harness.node()
-    const older = await createLibp2p({
-      addresses: { listen: ['/ip4/127.0.0.1/tcp/0'] },
-      transports: [tcp()],
-      connectionEncrypters: [noise()],
-      streamMuxers: [yamux()],
-      services: { identify: identify() },
-    })
-    try {
-      const peer = { peerId: older.peerId.toString(), addresses: older.getMultiaddrs().map(String) }
-      host.admit([{ nodeId: 'older', incarnation: 1, ...peer }])
-      const dialled = await host.connect({ nodeId: 'older', incarnation: 1, ...peer }, signal)
-      assert.equal(dialled.encryption, '/noise')
-      host.dropConnections(peer.peerId)
-      await until(harness, 'the end of the connection', () => older.getConnections().length === 0)
-      const [address] = host.addresses.map(text => multiaddr(text))
-      assert.ok(address)
-      assert.equal((await older.dial(address, { signal })).encryption, '/noise')
-    } finally {
-      await older.stop()
-    }
   })
 })
 
