@@ -41,19 +41,17 @@ export class BrokerDirectory implements Feature {
   readonly deletions: MissedDeletions
   readonly #context: CoordinationContext
   readonly #users: UserPorts
-  readonly #coordinator: Parts['coordinator']
+  readonly #broker: Parts
   readonly #retainedPurge: RetainedPurge
-  readonly #orphans: Parts['mqtt']['sessions']['orphans']
   #loaded: Promise<void> | undefined
 
   constructor(users: UserPorts, ports: DirectoryPorts, broker: Parts) {
     const { coordinator } = broker
     this.#users = users
-    this.#coordinator = coordinator
+    this.#broker = broker
     this.#context = ports
     this.records = new ClusterDirectory({ ...ports, epoch: coordinator.epoch }, users.cache)
     this.deletions = new MissedDeletions(ports.timelineMemory, users.cache, ports.clock)
-    this.#orphans = broker.mqtt.sessions.orphans
     this.#retainedPurge = new RetainedPurge(ports.clock, broker.mqtt.retained, users.tenants)
     this.census = new ClusterCensus({
       ...ports,
@@ -78,7 +76,7 @@ export class BrokerDirectory implements Feature {
   restored(storedAtMs: number): void {
     this.#retainedPurge.eraseMissed(this.#users.cache, storedAtMs)
     const { isObsolete } = this.deletions
-    if (isObsolete !== undefined) this.#orphans.discard(isObsolete)
+    if (isObsolete !== undefined) this.#broker.mqtt.sessions.orphans.discard(isObsolete)
     this.deletions.follow()
   }
 
@@ -90,7 +88,7 @@ export class BrokerDirectory implements Feature {
 
   /** Returns the members that serve clients, with each worker separately. */
   memberIds(): readonly NodeId[] {
-    return this.#coordinator.members
+    return this.#broker.coordinator.members
       .filter(({ standIn }) => standIn === undefined)
       .map(({ nodeId }) => nodeId)
   }
@@ -133,7 +131,7 @@ export class BrokerDirectory implements Feature {
       const member = name && decodeMember(name.nodeId, name.incarnation, value)
       return member === undefined || member.standIn !== undefined ? [] : member.nodeId
     })
-    return [...new Set([...registered, ...this.#coordinator.unseen.nodeIds])]
+    return [...new Set([...registered, ...this.#broker.coordinator.unseen.nodeIds])]
   }
 
   async #load(): Promise<void> {

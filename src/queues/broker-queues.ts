@@ -195,7 +195,7 @@ export class BrokerQueues implements QueueControl, Feature {
     // After the store is replaced, retry a failed repair as soon as this node re-registers. Other nodes refuse new queue names only until
     // this node has also reclaimed its sessions (see `#declare`).
     coordinator.addListener({
-      onMembersChanged: () => this.records.repair(),
+      onMembersChanged: () => this.records.follower.repair.run(),
       // While this node was not a member, the others did not wait for it before they switched to new partitions.
       onResumed: (lost, hasReregistered) => {
         if (hasReregistered) this.records.reload()
@@ -265,7 +265,7 @@ export class BrokerQueues implements QueueControl, Feature {
   }
 
   stop(): void {
-    this.records.close()
+    this.records.follower.close()
     this.#onLoaded()
     this.partitionConnections.stop()
     this.#owned?.stop()

@@ -24,9 +24,9 @@ const FORMER_MAX = 20
 export class QueueRecords {
   /** Partitions of all queues, by partition name. An unpartitioned queue is its own only partition. */
   readonly parts = new Map<string, QueueDeclaration>()
+  readonly follower: SettingFollower<QueueRecord>
   readonly #context: QueueRecordsContext
   readonly #queues = new Map<string, QueueDeclaration>()
-  readonly #follower: SettingFollower<QueueRecord>
   /** False until the first read from the store. */
   isKnown = false
   /** True from `reload` until the declarations have been read again. */
@@ -34,7 +34,7 @@ export class QueueRecords {
 
   constructor(context: QueueRecordsContext) {
     this.#context = context
-    this.#follower = new SettingFollower(queueSetting, context, {
+    this.follower = new SettingFollower(queueSetting, context, {
       onRecord: (name, record) => this.#index(name, record),
       onWatched: () => {
         this.isKnown = true
@@ -46,24 +46,15 @@ export class QueueRecords {
 
   /** Starts watching the declarations. `own` has the last known declarations of the queues that this node holds. */
   start(own: Iterable<QueueDeclaration>): void {
-    for (const value of own) this.#follower.remember(value.name, { value, revision: 0 })
-    this.#follower.start()
+    for (const value of own) this.follower.remember(value.name, { value, revision: 0 })
+    this.follower.start()
   }
 
   /** Reads the declarations again, without waiting for a watch that may be behind. */
   reload(): void {
     if (this.#queues.size === 0) return
     this.isReloading = true
-    this.#follower.start()
-  }
-
-  /** Retries a failed repair of the store at once. */
-  repair(): void {
-    this.#follower.repair.run()
-  }
-
-  close(): void {
-    this.#follower.close()
+    this.follower.start()
   }
 
   all(): Iterable<QueueDeclaration> {
@@ -91,18 +82,18 @@ export class QueueRecords {
     const { random } = this.#context
     const { name } = options
     if (this.#queues.size >= limits.queuesMax) return 'full'
-    const found = await this.#follower.read(name)
+    const found = await this.follower.read(name)
     if (found?.value.id !== undefined) return 'exists'
     const known = this.#queues.get(name)
     if (found === undefined && known !== undefined) {
       // The store was emptied or restored and is not repaired yet. A new declaration could delete the known queue's partitions.
-      await this.#follower.write(name, known, 0)
+      await this.follower.write(name, known, 0)
       return 'exists'
     }
     const { former, formerRemoteFilters } = found?.value ?? {}
     const inherited = { ...(former && { former }), ...(formerRemoteFilters && { formerRemoteFilters }) }
     const declaration = { ...options, id: newNonce(random), ...inherited }
-    return (await this.#follower.write(name, declaration, found?.revision ?? 0)) ? 'declared' : 'exists'
+    return (await this.follower.write(name, declaration, found?.revision ?? 0)) ? 'declared' : 'exists'
   }
 
   /** Replaces a declaration by compare-and-swap. `change` is called again after a conflict, and returns its argument to write nothing. */
@@ -111,12 +102,12 @@ export class QueueRecords {
     change: (current: QueueDeclaration) => QueueDeclaration | Refusal,
   ): Promise<'updated' | 'unknown' | Refusal> {
     for (;;) {
-      const found = await this.#follower.read(name)
+      const found = await this.follower.read(name)
       if (found?.value.id === undefined) return 'unknown'
       const changed = change(found.value)
       if ('refusal' in changed) return changed
-      if (changed === found.value) this.#follower.remember(name, found)
-      else if (!(await this.#follower.write(name, changed, found.revision))) continue
+      if (changed === found.value) this.follower.remember(name, found)
+      else if (!(await this.follower.write(name, changed, found.revision))) continue
       return 'updated'
     }
   }
@@ -126,9 +117,9 @@ export class QueueRecords {
    * one counter (`resizeNumber`), so that one number in a forwarded publication identifies every resize that its node has applied.
    */
   async resize(name: string, partitions: number): Promise<'resized' | 'unknown' | 'same' | 'busy'> {
-    const key = this.#follower.prefix + RESIZE_COUNTER
+    const key = this.follower.prefix + RESIZE_COUNTER
     for (;;) {
-      const found = await this.#follower.read(name)
+      const found = await this.follower.read(name)
       if (found?.value.id === undefined) return 'unknown'
       const declaration = found.value
       const { partitions: present = 1, resizeNumber: before = 0 } = declaration
@@ -142,7 +133,7 @@ export class QueueRecords {
       if (resizeNumber > RESIZES_MAX) return 'busy'
       const count = { key, value: Buffer.from(String(resizeNumber)), atRevision: entry?.modRevision ?? 0 }
       const changed = { ...declaration, partitions, resizeNumber, older }
-      if (await this.#follower.write(name, changed, found.revision, allOrNothing([count]))) return 'resized'
+      if (await this.follower.write(name, changed, found.revision, allOrNothing([count]))) return 'resized'
     }
   }
 
@@ -152,7 +143,7 @@ export class QueueRecords {
    */
   async closed({ part }: QueueDeclaration, isOver: boolean, counters?: QueueCounters): Promise<void> {
     if (part === undefined) return
-    const found = await this.#follower.read(part.of.name)
+    const found = await this.follower.read(part.of.name)
     if (found?.value.id !== part.of.id) return
     const { older, ...declaration } = found.value
     if (older?.resizeNumber !== part.resizeNumber) return
@@ -161,27 +152,27 @@ export class QueueRecords {
     if (counters !== undefined && older.kept.includes(part.index))
       declaration.retired = sumCounters([declaration.retired, counters])
     const changed = left.kept.length === 0 ? declaration : { ...declaration, older: left }
-    await this.#follower.write(part.of.name, changed, found.revision)
+    await this.follower.write(part.of.name, changed, found.revision)
   }
 
   async delete(name: string): Promise<boolean> {
     for (;;) {
-      const found = await this.#follower.read(name)
+      const found = await this.follower.read(name)
       if (found?.value.id !== undefined) {
         const former = [...(found.value.former ?? []), found.value.id].slice(-FORMER_MAX)
         const tombstone = { name, former, formerRemoteFilters: formerRemoteFiltersAfter(found.value) }
         const success = this.#tombstoneEviction()
-        if (!(await this.#follower.write(name, tombstone, found.revision, { success }))) continue
+        if (!(await this.follower.write(name, tombstone, found.revision, { success }))) continue
       }
       // A declaration that the store has lost must not be written back.
-      if (this.#queues.has(name)) this.#follower.adopt(name, undefined)
+      if (this.#queues.has(name)) this.follower.adopt(name, undefined)
       return found?.value.id !== undefined
     }
   }
 
   /** Returns an operation that deletes the oldest tombstone once there are `limits.queuesMax` of them. */
   #tombstoneEviction(): readonly CoordinationOperation[] {
-    const { records, prefix } = this.#follower
+    const { records, prefix } = this.follower
     const tombstones = [...records.values()].filter(({ value }) => value.id === undefined)
     if (tombstones.length < limits.queuesMax) return []
     const oldest = tombstones.reduce((a, b) => (b.revision < a.revision ? b : a))

@@ -38,7 +38,7 @@ settingContract('queues', context => {
     add: name => records.declare({ ...options, name }),
     remove: name => records.delete(name),
     names: () => [...records.all()].map(({ name }) => name),
-    close: () => records.close(),
+    close: () => records.follower.close(),
   }
 })
 
