@@ -3,7 +3,7 @@ import { checkDisk, type StartingDisk } from '../../coordination/replication/dis
 import { resolveNodeId } from '../../coordination/replication/node-name.ts'
 import type { NodeId } from '../../core/ids.ts'
 import { ReplicatedStore } from '../../src/storage/replication/replicated-store.ts'
-import { StoreEpochMemory } from '../../src/storage/store-epoch-memory.ts'
+import { storeEpochMemory } from '../../src/storage/store-epoch-memory.ts'
 import type { CrashDisk } from './crash-disk.ts'
 import type { Environment } from './environment.ts'
 import { LEASE_TTL_MS } from './node-options.ts'
@@ -71,7 +71,7 @@ export class SimStartup {
     const replicated = new ReplicatedStore(integrity.store)
     await replicated.openChangeLog({ entriesMax: CHANGE_LOG_ENTRIES, machineRun, keepsPosition: true })
     const isDamaged = await integrity.needsFailover()
-    const mark = await new StoreEpochMemory(replicated, context.logger).load()
+    const mark = await storeEpochMemory(replicated, context.logger).load()
     const history = { nodeId: context.nodeId, disk: context.dataDirId, lastName, diskMark: mark?.title }
     const outcome = await checkDisk(context, {
       ...history,

@@ -16,56 +16,50 @@ const isOwnerClaims = listOf(isOwnerClaim)
 /**
  * Stores the `EpochMark` (the coordination store's last known epoch and revision, and related state) as JSON in one checksummed record.
  */
-export class StoreEpochMemory implements EpochMemory {
-  readonly #store: Store
-  readonly #logger: Logger
+export function storeEpochMemory(store: Store, logger: Logger): EpochMemory {
+  return {
+    /** Throws `GrapevineError` STORE_CORRUPT if the record is corrupt. */
+    async load(): Promise<EpochMark | undefined> {
+      const value = await store.get(KEY)
+      if (value === undefined) return undefined
+      const mark = parse(value[0] === UNSEALED ? value : unsealBody(KEY, value, 'coordination mark'))
+      const { epoch, revision, lastClaim, claimedEpoch, owners, title, resizeNumber } = mark
+      const counts = [
+        epoch,
+        revision,
+        lastClaim?.revision ?? 0,
+        claimedEpoch ?? 0,
+        title?.epoch ?? 0,
+        title?.generation ?? 0,
+        resizeNumber ?? 0,
+      ]
+      const isMark = counts.every(Number.isSafeInteger)
+      if (!isMark || epoch === undefined || revision === undefined || !isOwnerClaims(owners ?? [])) {
+        throw corrupt(KEY, 'it is not a valid coordination epoch record')
+      }
+      return {
+        epoch,
+        revision,
+        ...(lastClaim === undefined ? {} : { lastClaim }),
+        ...(claimedEpoch === undefined ? {} : { claimedEpoch }),
+        ...(owners === undefined ? {} : { owners }),
+        ...(title === undefined ? {} : { title }),
+        ...(resizeNumber === undefined ? {} : { resizeNumber }),
+      }
+    },
 
-  constructor(store: Store, logger: Logger) {
-    this.#store = store
-    this.#logger = logger
-  }
-
-  /** Throws `GrapevineError` STORE_CORRUPT if the record is corrupt. */
-  async load(): Promise<EpochMark | undefined> {
-    const value = await this.#store.get(KEY)
-    if (value === undefined) return undefined
-    const mark = parse(value[0] === UNSEALED ? value : unsealBody(KEY, value, 'coordination mark'))
-    const { epoch, revision, lastClaim, claimedEpoch, owners, title, resizeNumber } = mark
-    const counts = [
-      epoch,
-      revision,
-      lastClaim?.revision ?? 0,
-      claimedEpoch ?? 0,
-      title?.epoch ?? 0,
-      title?.generation ?? 0,
-      resizeNumber ?? 0,
-    ]
-    const isMark = counts.every(Number.isSafeInteger)
-    if (!isMark || epoch === undefined || revision === undefined || !isOwnerClaims(owners ?? [])) {
-      throw corrupt(KEY, 'it is not a valid coordination epoch record')
-    }
-    return {
-      epoch,
-      revision,
-      ...(lastClaim === undefined ? {} : { lastClaim }),
-      ...(claimedEpoch === undefined ? {} : { claimedEpoch }),
-      ...(owners === undefined ? {} : { owners }),
-      ...(title === undefined ? {} : { title }),
-      ...(resizeNumber === undefined ? {} : { resizeNumber }),
-    }
-  }
-
-  save(mark: EpochMark): void {
-    const body = new TextEncoder().encode(JSON.stringify(markFormat.toJson(mark)))
-    try {
-      this.#store.append([{ type: 'put', key: KEY, value: sealBody(KEY, 'coordination mark', body) }])
-    } catch (error) {
-      // Safe to ignore: a failed store already stops acknowledgements, and `EpochMemory.load` may return an earlier value anyway.
-      this.#logger.debug('could not store the coordination epoch', {
-        event: 'coordination.epoch-save-failed',
-        reason: errorMessage(error),
-      })
-    }
+    save(mark: EpochMark): void {
+      const body = new TextEncoder().encode(JSON.stringify(markFormat.toJson(mark)))
+      try {
+        store.append([{ type: 'put', key: KEY, value: sealBody(KEY, 'coordination mark', body) }])
+      } catch (error) {
+        // Safe to ignore: a failed store already stops acknowledgements, and `EpochMemory.load` may return an earlier value anyway.
+        logger.debug('could not store the coordination epoch', {
+          event: 'coordination.epoch-save-failed',
+          reason: errorMessage(error),
+        })
+      }
+    },
   }
 }
 

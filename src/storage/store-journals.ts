@@ -3,12 +3,12 @@ import type { Store } from '../../core/ports/storage/store.ts'
 import { deleteReplicated } from './replication/replicated-keys.ts'
 import { JournalWriter, type RowRecovery } from './journal-writer.ts'
 import { RetainedCheckpoint, type CheckpointDisk } from './retained-checkpoint.ts'
-import { StoreEpochMemory } from './store-epoch-memory.ts'
+import { storeEpochMemory } from './store-epoch-memory.ts'
 import { StoreOutboxJournal } from './store-outbox-journal.ts'
 import { StoreRetainedJournal } from './store-retained-journal.ts'
 import { StoreSeenJournal } from './store-seen-journal.ts'
 import { StoreSessionJournal } from './store-session-journal.ts'
-import { StoreTimelineMemory } from './store-timeline-memory.ts'
+import { storeTimelineMemory } from './store-timeline-memory.ts'
 
 interface JournalOptions {
   /** The store that `store` wraps. Without it, the retained index has no checkpoint. */
@@ -36,8 +36,8 @@ export function storeJournals(
     ),
     outboxJournal: new StoreOutboxJournal(writer),
     seenJournal: new StoreSeenJournal(writer),
-    timelineMemory: new StoreTimelineMemory(writer),
-    epochMemory: new StoreEpochMemory(store, logger),
+    timelineMemory: storeTimelineMemory(writer),
+    epochMemory: storeEpochMemory(store, logger),
     clearJournals: () => deleteReplicated(store),
   }
 }

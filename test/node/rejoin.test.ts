@@ -2,9 +2,10 @@ import assert from 'node:assert/strict'
 import { cp, mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import type { EpochMemory } from '../../core/ports/storage/epoch-memory.ts'
 import { claimDataDir, dataDirId } from '../../src/node/data-dir.ts'
 import { LevelStore } from '../../src/storage/level-store.ts'
-import { StoreEpochMemory } from '../../src/storage/store-epoch-memory.ts'
+import { storeEpochMemory } from '../../src/storage/store-epoch-memory.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
 import { LEASE_TTL_MS, SimCluster, type SimNode } from '../coordination/support/sim-cluster.ts'
 import { silentLogger } from '../support/silent-logger.ts'
@@ -12,7 +13,7 @@ import { silentLogger } from '../support/silent-logger.ts'
 /** A data directory in use by one process. */
 interface OpenDir {
   readonly dataDirId: string
-  readonly epochMemory: StoreEpochMemory
+  readonly epochMemory: EpochMemory
   close(): Promise<void>
 }
 
@@ -29,7 +30,7 @@ describe('A node on a real data directory', () => {
     let closing: Promise<void> | undefined
     const disk = {
       dataDirId: await dataDirId(dir),
-      epochMemory: new StoreEpochMemory(store, silentLogger),
+      epochMemory: storeEpochMemory(store, silentLogger),
       close: () => (closing ??= store.flush().then(() => store.close())),
     }
     opened.push(disk)

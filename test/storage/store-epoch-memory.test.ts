@@ -2,18 +2,19 @@ import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import type { EpochMemory } from '../../core/ports/storage/epoch-memory.ts'
 import { LevelStore } from '../../src/storage/level-store.ts'
-import { StoreEpochMemory } from '../../src/storage/store-epoch-memory.ts'
+import { storeEpochMemory } from '../../src/storage/store-epoch-memory.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 
-describe('StoreEpochMemory on a disk', () => {
+describe('storeEpochMemory on a disk', () => {
   let dir: string
   let store: LevelStore
 
-  const open = async (): Promise<StoreEpochMemory> => {
+  const open = async (): Promise<EpochMemory> => {
     store = await LevelStore.open({ dir, sync: 'batch', syncIntervalMs: 10, clock: new SystemClock() })
-    return new StoreEpochMemory(store, silentLogger)
+    return storeEpochMemory(store, silentLogger)
   }
 
   beforeEach(async () => {

@@ -1,16 +1,17 @@
 import assert from 'node:assert/strict'
+import type { TimelineMemory } from '../../core/ports/storage/timeline-memory.ts'
 import { JournalWriter } from '../../src/storage/journal-writer.ts'
 import { MemoryStore } from '../../sim/ports/memory-store.ts'
 import { allocate, seal } from '../../src/storage/record-seal.ts'
-import { StoreTimelineMemory } from '../../src/storage/store-timeline-memory.ts'
+import { storeTimelineMemory } from '../../src/storage/store-timeline-memory.ts'
 
-describe('StoreTimelineMemory', () => {
+describe('storeTimelineMemory', () => {
   let writer: JournalWriter
-  let memory: StoreTimelineMemory
+  let memory: TimelineMemory
 
   beforeEach(() => {
     writer = new JournalWriter(new MemoryStore({ clock: { defer: task => task() } }))
-    memory = new StoreTimelineMemory(writer)
+    memory = storeTimelineMemory(writer)
   })
 
   it('loads nothing at first, and the last saved timeline and wall-clock times afterwards', async () => {

@@ -10,41 +10,38 @@ import { LevelStore, type LevelStoreOptions } from '../level-store.ts'
 const TORN_FILE = 'torn-log'
 
 /** Stores each replica in a subdirectory named after its node. */
-export class LocalReplicaStores implements ReplicaStores {
-  readonly #dir: string
-  readonly #options: Omit<LevelStoreOptions, 'dir'>
+export function localReplicaStores(
+  dir: string,
+  options: Omit<LevelStoreOptions, 'dir'>,
+): Required<ReplicaStores> {
+  return {
+    async list(): Promise<readonly NodeId[]> {
+      await mkdir(dir, { recursive: true })
+      return (await readdir(dir)).filter(isNodeId)
+    },
 
-  constructor(dir: string, options: Omit<LevelStoreOptions, 'dir'>) {
-    this.#dir = dir
-    this.#options = options
-  }
+    async hasTornLog(nodeId: NodeId): Promise<boolean> {
+      const marker = join(dir, nodeId, TORN_FILE)
+      if (!(await hasTornLog(join(dir, nodeId))))
+        return access(marker).then(
+          () => true,
+          () => false,
+        )
+      // If no file can be created here, the store cannot be opened either, and its log stays torn.
+      await writeFile(marker, '', { flush: true }).catch(() => undefined)
+      return true
+    },
 
-  async list(): Promise<readonly NodeId[]> {
-    await mkdir(this.#dir, { recursive: true })
-    return (await readdir(this.#dir)).filter(isNodeId)
-  }
+    clearTornLog(nodeId: NodeId): Promise<void> {
+      return rm(join(dir, nodeId, TORN_FILE), { force: true })
+    },
 
-  async hasTornLog(nodeId: NodeId): Promise<boolean> {
-    const marker = join(this.#dir, nodeId, TORN_FILE)
-    if (!(await hasTornLog(join(this.#dir, nodeId))))
-      return access(marker).then(
-        () => true,
-        () => false,
-      )
-    // If no file can be created here, the store cannot be opened either, and its log stays torn.
-    await writeFile(marker, '', { flush: true }).catch(() => undefined)
-    return true
-  }
+    open(nodeId: NodeId): Promise<Store> {
+      return LevelStore.open({ ...options, dir: join(dir, nodeId), mayLose: () => true })
+    },
 
-  clearTornLog(nodeId: NodeId): Promise<void> {
-    return rm(join(this.#dir, nodeId, TORN_FILE), { force: true })
-  }
-
-  open(nodeId: NodeId): Promise<Store> {
-    return LevelStore.open({ ...this.#options, dir: join(this.#dir, nodeId), mayLose: () => true })
-  }
-
-  async delete(nodeId: NodeId): Promise<void> {
-    await rm(join(this.#dir, nodeId), { recursive: true, force: true })
+    async delete(nodeId: NodeId): Promise<void> {
+      await rm(join(dir, nodeId), { recursive: true, force: true })
+    },
   }
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import type { Store } from '../../../core/ports/storage/store.ts'
 import { JournalWriter } from '../../../src/storage/journal-writer.ts'
 import { MemoryStore } from '../../../sim/ports/memory-store.ts'
-import { StoreTimelineMemory } from '../../../src/storage/store-timeline-memory.ts'
+import { storeTimelineMemory } from '../../../src/storage/store-timeline-memory.ts'
 import { MqttHarness } from '../support/mqtt-harness.ts'
 
 const DAY_MS = 86_400_000
@@ -149,7 +149,7 @@ describe('Expiry and the wall clock:', () => {
     async function start(aheadMs: number): Promise<void> {
       harness = new MqttHarness({}, store, false)
       harness.clock.jumpWallClock(aheadMs)
-      await harness.timeline.resume(new StoreTimelineMemory(new JournalWriter(store)))
+      await harness.timeline.resume(storeTimelineMemory(new JournalWriter(store)))
       await harness.broker.restore()
       const stored = harness.broker.sessions.held.get('x')?.token
       const token = stored ?? { epoch: 1, revision: 1 }

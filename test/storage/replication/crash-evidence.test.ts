@@ -3,7 +3,7 @@ import { readdir, rm, stat, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import type { LevelStore } from '../../../src/storage/level-store.ts'
-import { LocalReplicaStores } from '../../../src/storage/replication/local-replica-stores.ts'
+import { localReplicaStores } from '../../../src/storage/replication/local-replica-stores.ts'
 import { ReplicatedStore, type ChangeGroup } from '../../../src/storage/replication/replicated-store.ts'
 import { SystemClock } from '../../../src/system/system-clock.ts'
 import { openLevelStore, temporaryDir } from '../harnesses.ts'
@@ -19,7 +19,7 @@ describe('Replication on LevelDB', () => {
   afterEach(() => rm(dir, { recursive: true }))
 
   it('remembers a replica’s torn log across restarts of its host, until that is cleared', async () => {
-    const restarted = () => new LocalReplicaStores(dir, { clock, sync: 'never', syncIntervalMs: 100 })
+    const restarted = () => localReplicaStores(dir, { clock, sync: 'never', syncIntervalMs: 100 })
     const replica = await restarted().open('a')
     replica.append([put('session/a/0')])
     await replica.close()

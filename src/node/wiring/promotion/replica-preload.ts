@@ -4,11 +4,12 @@ import { join } from 'node:path'
 import type { NodeConfig } from '../../../config/schema.ts'
 import type { NodeId } from '../../../../core/ids.ts'
 import type { Clock } from '../../../../core/ports/clock.ts'
+import type { ReplicaStores } from '../../../../core/ports/replication/replica-stores.ts'
 import type { HostedReplica } from '../../../../core/ports/replication/store-replication.ts'
 import type { Store } from '../../../../core/ports/storage/store.ts'
 import type { ReclaimOptions } from '../../../storage/compaction/space-reclaimer.ts'
 import { LocalReplicaArchive } from '../../../storage/replication/local-replica-archive.ts'
-import { LocalReplicaStores } from '../../../storage/replication/local-replica-stores.ts'
+import { localReplicaStores } from '../../../storage/replication/local-replica-stores.ts'
 import { openPreloadStore } from '../../../storage/replication/open-preload.ts'
 import type { Closers } from '../closers.ts'
 
@@ -27,8 +28,8 @@ export function openReplicaStores(
   { node, storage }: NodeConfig,
   clock: Clock,
   reclaim?: ReclaimOptions,
-): LocalReplicaStores {
-  return new LocalReplicaStores(join(node.dataDir, REPLICAS_DIR), { ...storage, clock, reclaim })
+): Required<ReplicaStores> {
+  return localReplicaStores(join(node.dataDir, REPLICAS_DIR), { ...storage, clock, reclaim })
 }
 
 export function openReplicaArchive({ node: { dataDir } }: NodeConfig): LocalReplicaArchive {
