@@ -21,6 +21,7 @@ interface JournalOptions {
   readonly checkpointEntriesMin?: number
 }
 
+/** Returns all journals that share a broker's local store. */
 export function storeJournals(
   store: Store,
   logger: Logger,
