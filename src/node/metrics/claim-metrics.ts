@@ -16,12 +16,10 @@ const REFUSAL_CAUSES: Readonly<Record<keyof ClaimStats['refused'], string>> = {
 export function claimMetrics(stats: Readonly<ClaimStats>): Metric[] {
   const refused = Object.keys(stats.refused) as (keyof ClaimStats['refused'])[]
   return [
-    counter(
-      'claims_started',
-      'Session claims that required a call to the coordination store.',
-      () => stats.claims,
-    ),
-    counter('claims_succeeded', 'Claims that made this node the owner.', () => stats.claimed),
+    ...counters(() => stats, {
+      claims: ['claims_started', 'Session claims that required a call to the coordination store.'],
+      claimed: ['claims_succeeded', 'Claims that made this node the owner.'],
+    }),
     ...refused.map(reason =>
       counter(
         `claims_refused_${reason.replaceAll('-', '_')}`,
@@ -47,15 +45,15 @@ export function claimMetrics(stats: Readonly<ClaimStats>): Metric[] {
       'Bytes of will messages that this node stores in the coordination store.',
       () => stats.keptWillBytes,
     ),
-    counter(
-      'wills_not_kept',
-      'Will messages not stored in the coordination store because they are too large or exceed sessions.storedWillBytesMax.',
-      () => stats.willsLeftOut,
-    ),
-    counter(
-      'claims_rewrites_dropped',
-      'Updates of a session expiry interval or will that were not stored because too many were pending.',
-      () => stats.rewritesDropped,
-    ),
+    ...counters(() => stats, {
+      willsLeftOut: [
+        'wills_not_kept',
+        'Will messages not stored in the coordination store because they are too large or exceed sessions.storedWillBytesMax.',
+      ],
+      rewritesDropped: [
+        'claims_rewrites_dropped',
+        'Updates of a session expiry interval or will that were not stored because too many were pending.',
+      ],
+    }),
   ]
 }

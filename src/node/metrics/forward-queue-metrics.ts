@@ -4,7 +4,7 @@ import type { PeerForwarder } from '../../../routing/forward/peer-forwarder.ts'
 import type { SharedGroups } from '../../../routing/index/shared-groups.ts'
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import type { OfflineNodes } from '../offline-nodes.ts'
-import { counter, counters, gauge } from '../../../core/metric-builders.ts'
+import { counters, gauge } from '../../../core/metric-builders.ts'
 
 /** Metrics of the forward queues and outboxes for other nodes, acceptance latency, and shared-subscription routing. */
 export function forwardQueueMetrics(
@@ -67,32 +67,31 @@ export function forwardQueueMetrics(
       ],
       stored: ['forward_stored', 'Publications spooled to an outbox.'],
     }),
-    counter(
-      'routing_shared_local',
-      'Shared-subscription messages delivered to group members on this node.',
-      () => shared.stats.local,
-    ),
-    counter(
-      'routing_shared_forwarded',
-      'Shared-subscription messages forwarded to a group member on another node.',
-      () => shared.stats.forwarded,
-    ),
-    counter(
-      'routing_shared_redispatched',
-      'Shared-subscription messages redispatched to another member because the first node had no available member or failed, or ' +
-        'because their member was offline, stalled or slow, or its session ended.',
-      () => shared.stats.redispatched,
-    ),
-    counter(
-      'routing_shared_refused',
-      'Messages returned to the sender because no shared-subscription member on this node could take them, or a durable queue was full.',
-      () => forwarder.receiver.stats.refused,
-    ),
-    counter(
-      'forward_deferred',
-      'Messages from other nodes that had to wait because this node was low on disk space or memory.',
-      () => forwarder.receiver.stats.deferred,
-    ),
+    ...counters(() => shared.stats, {
+      local: [
+        'routing_shared_local',
+        'Shared-subscription messages delivered to group members on this node.',
+      ],
+      forwarded: [
+        'routing_shared_forwarded',
+        'Shared-subscription messages forwarded to a group member on another node.',
+      ],
+      redispatched: [
+        'routing_shared_redispatched',
+        'Shared-subscription messages redispatched to another member because the first node had no available member or failed, or ' +
+          'because their member was offline, stalled or slow, or its session ended.',
+      ],
+    }),
+    ...counters(() => forwarder.receiver.stats, {
+      refused: [
+        'routing_shared_refused',
+        'Messages returned to the sender because no shared-subscription member on this node could take them, or a durable queue was full.',
+      ],
+      deferred: [
+        'forward_deferred',
+        'Messages from other nodes that had to wait because this node was low on disk space or memory.',
+      ],
+    }),
     gauge('forward_waiting_max', 'Unaccepted QoS ≥ 1 publications in the longest forward queue.', () =>
       forwarder.peers.queues().reduce((most, { waiting }) => Math.max(most, waiting), 0),
     ),

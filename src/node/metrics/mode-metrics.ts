@@ -4,7 +4,7 @@ import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import type { SwitchPhase } from '../../../core/ports/subscription-mode.ts'
 import { metricBuilders } from '../../../core/metric-builders.ts'
 
-const { counter, gauge } = metricBuilders('mode_')
+const { counters, gauge } = metricBuilders('mode_')
 
 const PHASES: Record<SwitchPhase, number> = { 'write-both': 1, compare: 2, 'cut-over': 3, 'stop-old': 4 }
 
@@ -32,42 +32,28 @@ export function modeMetrics(
       '1 while this member has paused its subscription writes because etcd is near its quota.',
       () => (mode.quota.pauseReason === undefined ? 0 : 1),
     ),
-    counter('switches', 'Completed mode switches seen by this node.', () => mode.stats.switched),
-    counter('switches_aborted', 'Aborted mode switches seen by this node.', () => mode.stats.aborted),
-    counter(
-      'comparisons',
-      'Comparisons of a member’s interest as received by gossip and from the coordination store.',
-      () => feeds.stats.comparisons,
-    ),
-    counter(
-      'mismatches',
-      'Comparisons of the two interest feeds that found a difference.',
-      () => feeds.stats.mismatches,
-    ),
-    counter(
-      'record_writes',
-      'Transactions that wrote interest into the coordination store.',
-      () => routes.stats.writes,
-    ),
-    counter(
-      'record_bytes',
-      'Bytes of keys and values of interest written into the coordination store.',
-      () => routes.stats.bytesWritten,
-    ),
-    counter(
-      'record_writes_refused',
-      'Interest writes refused because the coordination store was full.',
-      () => routes.stats.refused,
-    ),
-    counter(
-      'record_deltas',
-      'Delta messages of other members read from the coordination store.',
-      () => feeds.stats.recordedDeltas,
-    ),
-    counter(
-      'records_rejected',
-      'Interest records of other members that could not be decoded.',
-      () => feeds.stats.recordsRejected,
-    ),
+    ...counters(() => mode.stats, {
+      switched: ['switches', 'Completed mode switches seen by this node.'],
+      aborted: ['switches_aborted', 'Aborted mode switches seen by this node.'],
+    }),
+    ...counters(() => feeds.stats, {
+      comparisons: [
+        'comparisons',
+        'Comparisons of a member’s interest as received by gossip and from the coordination store.',
+      ],
+      mismatches: ['mismatches', 'Comparisons of the two interest feeds that found a difference.'],
+    }),
+    ...counters(() => routes.stats, {
+      writes: ['record_writes', 'Transactions that wrote interest into the coordination store.'],
+      bytesWritten: [
+        'record_bytes',
+        'Bytes of keys and values of interest written into the coordination store.',
+      ],
+      refused: ['record_writes_refused', 'Interest writes refused because the coordination store was full.'],
+    }),
+    ...counters(() => feeds.stats, {
+      recordedDeltas: ['record_deltas', 'Delta messages of other members read from the coordination store.'],
+      recordsRejected: ['records_rejected', 'Interest records of other members that could not be decoded.'],
+    }),
   ]
 }

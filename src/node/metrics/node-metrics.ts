@@ -34,17 +34,11 @@ export function nodeMetrics(broker: CoreParts, unlinkedCount: () => number): Met
       'Estimated memory of live messages that wait, for up to ten seconds, behind retained messages or older queued ones.',
       () => stats.heldBytes,
     ),
-    counter('mqtt_connections_accepted', 'Client connections accepted.', () => stats.connectionsAccepted),
-    counter(
-      'mqtt_connections_closed',
-      'Client connections closed, by either side.',
-      () => stats.connectionsClosed,
-    ),
-    counter(
-      'mqtt_connects_refused',
-      'Refused CONNECTs and rejected connections.',
-      () => stats.connectsRefused,
-    ),
+    ...counters(() => stats, {
+      connectionsAccepted: ['mqtt_connections_accepted', 'Client connections accepted.'],
+      connectionsClosed: ['mqtt_connections_closed', 'Client connections closed, by either side.'],
+      connectsRefused: ['mqtt_connects_refused', 'Refused CONNECTs and rejected connections.'],
+    }),
     ...endCauses.map(reason =>
       counter(
         'mqtt_connections_ended',
@@ -53,8 +47,10 @@ export function nodeMetrics(broker: CoreParts, unlinkedCount: () => number): Met
         { reason },
       ),
     ),
-    counter('mqtt_packet_faults', 'Connections closed because of a bad packet.', () => stats.packetFaults),
-    counter('mqtt_publishes_received', 'PUBLISH packets from clients.', () => stats.publishesReceived),
+    ...counters(() => stats, {
+      packetFaults: ['mqtt_packet_faults', 'Connections closed because of a bad packet.'],
+      publishesReceived: ['mqtt_publishes_received', 'PUBLISH packets from clients.'],
+    }),
     counter(
       'mqtt_publishers_held',
       'Times a publisher on any node was paused because a subscriber on this node had reached its session queue limit.',
@@ -211,12 +207,10 @@ export function nodeMetrics(broker: CoreParts, unlinkedCount: () => number): Met
       'Retired member ids that every node still tracks, for coordination.memberHorizonMs.',
       () => coordinator.knownNodes.retired.size,
     ),
-    counter('leader_terms', 'Leader terms seen by this node.', () => coordinator.leadership.stats.terms),
-    counter(
-      'leader_terms_won',
-      'Leader terms won by this node.',
-      () => coordinator.leadership.stats.termsWon,
-    ),
+    ...counters(() => coordinator.leadership.stats, {
+      terms: ['leader_terms', 'Leader terms seen by this node.'],
+      termsWon: ['leader_terms_won', 'Leader terms won by this node.'],
+    }),
     gauge('leader_is_self', '1 while this node leads the cluster.', () =>
       coordinator.leadership.isLeading ? 1 : 0,
     ),
@@ -290,16 +284,16 @@ export function nodeMetrics(broker: CoreParts, unlinkedCount: () => number): Met
       'Longest time, in seconds, until every member had applied a batch of subscription changes.',
       () => interest.stats.spreadMaxMs / 1000,
     ),
-    counter(
-      'routing_barriers_reached',
-      'Subscription barriers reached: other nodes applied the subscription in time.',
-      () => interest.stats.barriersReached,
-    ),
-    counter(
-      'routing_barriers_timed_out',
-      'Subscription barriers that timed out before other nodes had applied the subscription.',
-      () => interest.stats.barriersTimedOut,
-    ),
+    ...counters(() => interest.stats, {
+      barriersReached: [
+        'routing_barriers_reached',
+        'Subscription barriers reached: other nodes applied the subscription in time.',
+      ],
+      barriersTimedOut: [
+        'routing_barriers_timed_out',
+        'Subscription barriers that timed out before other nodes had applied the subscription.',
+      ],
+    }),
     counter(
       'routing_matches_cut',
       'Topic matches that hit the limit on searching the wildcards of other nodes.',
@@ -315,31 +309,19 @@ export function nodeMetrics(broker: CoreParts, unlinkedCount: () => number): Met
       "Times a peer's interest was pulled because changes were lost, checksums differed or the peer rebuilt its Bloom filter.",
       () => interest.stats.repairs,
     ),
-    counter(
-      'gossip_rejected',
-      'Interest messages rejected as malformed or inconsistent.',
-      () => interest.stats.rejected,
-    ),
-    counter(
-      'gossip_ignored',
-      'Interest messages of nodes that are not members.',
-      () => interest.stats.ignored,
-    ),
+    ...counters(() => interest.stats, {
+      rejected: ['gossip_rejected', 'Interest messages rejected as malformed or inconsistent.'],
+      ignored: ['gossip_ignored', 'Interest messages of nodes that are not members.'],
+    }),
     counter(
       'forward_sent',
       'Publications sent to other nodes, resends included.',
       () => forwarder.stats.sent,
     ),
-    counter(
-      'forward_received',
-      'Publications received from other nodes, without duplicates.',
-      () => forwarder.receiver.stats.received,
-    ),
-    counter(
-      'forward_duplicates',
-      'Publications received again after a reconnect, ignored.',
-      () => forwarder.receiver.stats.duplicates,
-    ),
+    ...counters(() => forwarder.receiver.stats, {
+      received: ['forward_received', 'Publications received from other nodes, without duplicates.'],
+      duplicates: ['forward_duplicates', 'Publications received again after a reconnect, ignored.'],
+    }),
     counter('forward_rejected', 'Malformed forward frames.', () => forwarder.stats.rejected),
     counter(
       'forward_duplicate_ids',

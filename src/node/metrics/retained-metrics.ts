@@ -2,7 +2,7 @@ import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import type { MqttParts } from '../assembly/mqtt-parts.ts'
 import { metricBuilders } from '../../../core/metric-builders.ts'
 
-const { counter, gauge } = metricBuilders('retained_')
+const { counter, counters, gauge } = metricBuilders('retained_')
 
 /** Metrics of retained messages, payload fetches and anti-entropy. */
 export function retainedMetrics({
@@ -10,13 +10,13 @@ export function retainedMetrics({
   retainedReplication: { placement, batches, sync, sharedIndex, channel },
 }: Pick<MqttParts, 'mqtt' | 'retainedReplication'>): Metric[] {
   const { stats } = placement.fetches
-  const fetches = (outcome: 'found' | 'missing'): Metric => ({
-    name: 'retained_fetches_total',
-    type: 'counter',
-    help: 'Fetches of large retained payloads from other nodes, for subscribers or for storage here; missing: no reachable node had it.',
-    labels: { outcome },
-    read: () => stats[outcome],
-  })
+  const fetches = (outcome: 'found' | 'missing'): Metric =>
+    counter(
+      'fetches',
+      'Fetches of large retained payloads from other nodes, for subscribers or for storage here; missing: no reachable node had it.',
+      () => stats[outcome],
+      { outcome },
+    )
   return [
     gauge('messages', 'Retained messages in the cluster, as known to this node.', () => retained.usage.count),
     gauge(
@@ -55,48 +55,37 @@ export function retainedMetrics({
       'Links closed because a member requested too many retained messages or did not read them.',
       () => sync.stats.flooded,
     ),
-    counter(
-      'batches',
-      'Batches sent to members that only store retained messages.',
-      () => batches.stats.batches,
-    ),
-    counter(
-      'batched',
-      'Retained messages sent in batches, counted once per member.',
-      () => batches.stats.messages,
-    ),
+    ...counters(() => batches.stats, {
+      batches: ['batches', 'Batches sent to members that only store retained messages.'],
+      messages: ['batched', 'Retained messages sent in batches, counted once per member.'],
+    }),
     fetches('found'),
     fetches('missing'),
-    counter(
-      'refused',
-      'Messages that this node did not retain because of a limit (retained.messagesMax, bytesMax) or a shortage of space.',
-      () => clients.retainedRefused,
-    ),
-    counter(
-      'repeated',
-      'Stored retained messages and deletions that were sent to a subscriber again, because its last one on the topic was older.',
-      () => clients.retainedRepeated,
-    ),
-    counter(
-      'from_future',
-      'Retained messages rejected because the clock of the sending node is too far ahead.',
-      () => clients.retainedFromFuture,
-    ),
-    counter(
-      'comparisons',
-      'Times this node compared its retained messages with another’s because checksums differed.',
-      () => sync.stats.passes,
-    ),
-    counter(
-      'comparisons_postponed',
-      'Differing checksums that started no comparison, because messages in transit could explain them.',
-      () => sync.stats.postponed,
-    ),
-    counter(
-      'repaired',
-      'Retained messages updated on this node by a comparison with another node.',
-      () => sync.stats.repaired,
-    ),
+    ...counters(() => clients, {
+      retainedRefused: [
+        'refused',
+        'Messages that this node did not retain because of a limit (retained.messagesMax, bytesMax) or a shortage of space.',
+      ],
+      retainedRepeated: [
+        'repeated',
+        'Stored retained messages and deletions that were sent to a subscriber again, because its last one on the topic was older.',
+      ],
+      retainedFromFuture: [
+        'from_future',
+        'Retained messages rejected because the clock of the sending node is too far ahead.',
+      ],
+    }),
+    ...counters(() => sync.stats, {
+      passes: [
+        'comparisons',
+        'Times this node compared its retained messages with another’s because checksums differed.',
+      ],
+      postponed: [
+        'comparisons_postponed',
+        'Differing checksums that started no comparison, because messages in transit could explain them.',
+      ],
+      repaired: ['repaired', 'Retained messages updated on this node by a comparison with another node.'],
+    }),
     counter('rejected', 'Malformed frames about retained messages.', () => channel.stats.rejected),
   ]
 }
