@@ -6,8 +6,7 @@ import { workerConfig, workerIndices } from '../../src/config/worker-plan.ts'
 import { discardsReplica, setDiscardsReplica } from '../../src/node/data-dir.ts'
 import { writeEarlyRestartNotice } from '../../src/node/wiring/early-restart-notice.ts'
 import { createLogger } from '../../src/observability/logger.ts'
-import { SystemClock } from '../../src/system/system-clock.ts'
-import { SystemRandom } from '../../src/system/system-random.ts'
+import { systemPorts } from '../../src/system/system-ports.ts'
 import { hasWorkers } from '../../src/workers/former-workers.ts'
 import { addConfigFlags, configSources } from '../config-flags.ts'
 import { nodeLine } from '../views/node-line.ts'
@@ -60,7 +59,7 @@ export const startCommand = defineCommand({
       // A single process withdraws its notice itself, unless its etcd member was refused.
       if (!hasListened && (isVoter || run !== runNode)) {
         const { withdrawRefusedStart } = await import('../../src/node/wiring/failed-start.ts')
-        const ports = { clock: new SystemClock(), random: new SystemRandom(), logger }
+        const ports = systemPorts(logger)
         await Promise.all(workers.map(worker => withdrawRefusedStart(worker, ports, error)))
       }
       throw error

@@ -7,8 +7,7 @@ import { openBackup } from '../backup/backup-file.ts'
 import { nodeFile, readManifest } from '../backup/manifest.ts'
 import type { NodeConfig } from '../config/schema.ts'
 import { connectEtcd } from '../node/wiring/open-coordination.ts'
-import { SystemClock } from '../system/system-clock.ts'
-import { SystemRandom } from '../system/system-random.ts'
+import { systemPorts } from '../system/system-ports.ts'
 import { restore, type RestoreOptions, type RestoreReport } from './restore.ts'
 
 /** Rejects like `restore`. */
@@ -42,7 +41,7 @@ export async function skipRestore(nodeId: string, config: NodeConfig, logger: Lo
       'CONFIG_INVALID',
       "--skip needs coordination.store: etcd; pass a node's configuration with --config",
     )
-  const etcd = await connectEtcd(config, { clock: new SystemClock(), random: new SystemRandom(), logger })
+  const etcd = await connectEtcd(config, systemPorts(logger))
   try {
     const cluster = { store: etcd.coordinationStore, keys: coordinationKeys(config.node.cluster) }
     const pending = (await readPendingRestores(cluster)).map(node => node.nodeId)

@@ -5,8 +5,7 @@ import { importSettings, planSettings, readSettings, type SettingsPlan } from '.
 import type { NodeConfig } from '../config/schema.ts'
 import { Closers } from '../node/wiring/closers.ts'
 import { connectEtcd } from '../node/wiring/open-coordination.ts'
-import { SystemClock } from '../system/system-clock.ts'
-import { SystemRandom } from '../system/system-random.ts'
+import { systemPorts } from '../system/system-ports.ts'
 
 /**
  * Copies the settings of a stopped cluster to an etcd that the cluster has never used. The nodes write all other records when they start
@@ -21,7 +20,7 @@ export async function copySettings(from: NodeConfig, to: NodeConfig, logger: Log
     )
   const closers = new Closers(logger)
   const connect = async (config: NodeConfig) => {
-    const etcd = await connectEtcd(config, { clock: new SystemClock(), random: new SystemRandom(), logger })
+    const etcd = await connectEtcd(config, systemPorts(logger))
     closers.add(() => etcd.close())
     return etcd.coordinationStore
   }

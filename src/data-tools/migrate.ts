@@ -10,6 +10,7 @@ import { coordinationKeys, type CoordinationKeys } from '../../coordination/reco
 import { decodeMode } from '../../coordination/records/mode-record.ts'
 import type { NodeConfig } from '../config/schema.ts'
 import { GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import type { BasePorts } from '../../core/ports/base-ports.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { Store, StorePage } from '../../core/ports/storage/store.ts'
 import { assertMarkerMatches, dataDirId, readMarker, writeMarker } from '../node/data-dir.ts'
@@ -17,8 +18,7 @@ import { openCoordination } from '../node/wiring/open-coordination.ts'
 import { openNodeCoordination } from '../node/wiring/node-coordination.ts'
 import { openSharedCoordination } from '../node/wiring/shared-coordination.ts'
 import { isTrialDirectory } from '../node/wiring/trial.ts'
-import { SystemClock } from '../system/system-clock.ts'
-import { SystemRandom } from '../system/system-random.ts'
+import { systemPorts } from '../system/system-ports.ts'
 import { workerIndices } from '../config/worker-plan.ts'
 import { importIntoCluster, planImport, type ImportReport, type Progress } from './cluster-import.ts'
 import { readSettings } from '../backup/cluster-settings.ts'
@@ -54,7 +54,7 @@ export async function migrate(
   const isPending = marker['coordination'] === 'embedded' || marker['coordination'] === 'migrating'
   const identity = { cluster, node: id, coordination: 'etcd' } as const
   assertMarkerMatches(dataDir, isPending ? { ...marker, coordination: 'etcd' } : marker, identity)
-  const ports = { clock: new SystemClock(), random: new SystemRandom(), logger: options.logger }
+  const ports = systemPorts(options.logger)
   const first = await openWorkerStore(config, 0, ports.clock).catch((error: unknown) => {
     if (systemErrorCode(error) !== 'DATA_DIR_LOCKED') throw error
     throw new GrapevineError(
@@ -84,7 +84,7 @@ async function convert(
   config: NodeConfig,
   workers: readonly WorkerStore[],
   firstStore: Store,
-  options: MigrateOptions & { readonly clock: SystemClock; readonly random: SystemRandom },
+  options: MigrateOptions & BasePorts,
 ): Promise<ImportReport> {
   const { cluster, dataDir } = config.node
   const keys = coordinationKeys(cluster)

@@ -25,8 +25,7 @@ import { contentsOf, readMarker, removeMarker, saveJoinedName, writeMarker } fro
 import { openCoordination } from '../node/wiring/open-coordination.ts'
 import type { SharedCoordination } from '../node/wiring/shared-coordination.ts'
 import { queueSetting } from '../queues/queue-setting.ts'
-import { SystemClock } from '../system/system-clock.ts'
-import { SystemRandom } from '../system/system-random.ts'
+import { systemPorts } from '../system/system-ports.ts'
 import { WORKERS_DIR } from '../config/worker-plan.ts'
 import { openBackup, type BackupHeader, type BackupReader } from '../backup/backup-file.ts'
 import { importIntoCluster, planImport, type ImportReport, type Progress } from './cluster-import.ts'
@@ -84,7 +83,7 @@ async function restoreFrom(
   const trial = isTrial && { trial: true }
   const { id, cluster, dataDir } = config.node
   const { members, coordination } = backup.header
-  const ports = { clock: new SystemClock(), random: new SystemRandom(), logger: options.logger }
+  const ports = systemPorts(options.logger)
   await prepareTarget(config, ports.clock)
   const first = await openWorkerStore(config, 0, ports.clock)
   const workers: WorkerStore[] = [{ ...first, member: members[0] ?? first.member }]

@@ -4,8 +4,7 @@ import { errorMessage } from '../../core/errors.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { votersOf } from '../config/etcd-voters.ts'
 import type { NodeConfig } from '../config/schema.ts'
-import { SystemClock } from '../system/system-clock.ts'
-import { SystemRandom } from '../system/system-random.ts'
+import { systemPorts } from '../system/system-ports.ts'
 import { statusOf } from './etcd-status.ts'
 import { LocalMember } from './local-member.ts'
 import { Maintenance } from './maintenance.ts'
@@ -34,11 +33,7 @@ export class EtcdSupervisor {
 
   /** Waits for a valid certificate, but not for etcd. Rejects if the node is not a voter, or its program, certificate or directory is unusable. */
   static async start(config: NodeConfig, logger: Logger): Promise<EtcdSupervisor> {
-    const ports = {
-      clock: new SystemClock(),
-      random: new SystemRandom(),
-      logger: logger.child({ node: config.node.id }),
-    }
+    const ports = systemPorts(logger.child({ node: config.node.id }))
     const self = ownVoter(config)
     await untilCertificateValid(config, ports)
     await checkVoter(config, ports.clock.wallNow())

@@ -9,8 +9,7 @@ import { errorMessage, systemErrorCode } from '../../../core/errors.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import { readTlsFiles } from '../../listeners/tls-files.ts'
 import { compileRules } from '../../rules/pipeline/rule-set.ts'
-import { SystemClock } from '../../system/system-clock.ts'
-import { SystemRandom } from '../../system/system-random.ts'
+import { systemPorts } from '../../system/system-ports.ts'
 import { AdminCertificate } from './admin-certificate.ts'
 import { loadAdminJwtVerifier } from './admin-jwt.ts'
 import { warnIfUnrestricted } from './auth-warnings.ts'
@@ -40,13 +39,12 @@ export async function fileFaults(config: NodeConfig, logger: Logger): Promise<st
   const { coordination, mqtt } = config
   const { certFile, keyFile, ...tls } = mqtt.tls
   const uses: Promise<unknown>[] = [Promise.resolve(config).then(checkTlsEngine)]
-  const clock = new SystemClock()
-  for (const warning of compileRules(config.rules, { clock, logger, limits: mqtt }).warnings)
+  const ports = systemPorts(logger)
+  for (const warning of compileRules(config.rules, { ...ports, limits: mqtt }).warnings)
     logger.warn('a part of a schema is not enforced', { event: 'rule.not-enforced', warning })
   if (certFile !== undefined && keyFile !== undefined)
-    uses.push(readTlsFiles({ ...tls, certFile, keyFile }, { clock, logger }))
-  for (const tls of mqtt.listeners.map(tlsOptions)) if (tls) uses.push(readTlsFiles(tls, { clock, logger }))
-  const ports = { clock, random: new SystemRandom(), logger }
+    uses.push(readTlsFiles({ ...tls, certFile, keyFile }, ports))
+  for (const tls of mqtt.listeners.map(tlsOptions)) if (tls) uses.push(readTlsFiles(tls, ports))
   uses.push(
     NodeHooks.load(config, ports).then(async hooks => {
       await loadAccess(config, ports, hooks.access)

@@ -12,8 +12,7 @@ import type { Incarnation } from '../../../../core/ids.ts'
 import type { AccessRules } from '../../../../core/ports/access-policy.ts'
 import type { Logger } from '../../../../core/ports/logger.ts'
 import { nursery } from '../../../listeners/nursery.ts'
-import { SystemClock } from '../../../system/system-clock.ts'
-import { SystemRandom } from '../../../system/system-random.ts'
+import { systemPorts } from '../../../system/system-ports.ts'
 import { SystemResources } from '../../../system/system-resources.ts'
 import { LoadShedder } from '../../load-shedder.ts'
 import { ResourceMonitor } from '../../resource-monitor.ts'
@@ -106,8 +105,8 @@ async function run(
   closers: Closers,
   preload?: ReplicaPreload,
 ): Promise<Incarnation> {
-  const clock = new SystemClock()
-  const ports = { clock, random: new SystemRandom(), logger }
+  const ports = systemPorts(logger)
+  const { clock } = ports
   const resources = new SystemResources(config.node.dataDir, heapShare)
   const room = new ResourceMonitor(
     { resources, clock, logger: logger.child({ standsInFor: replica.nodeId }) },
