@@ -23,3 +23,15 @@ export async function forEachConcurrently<Item>(
   }
   await Promise.all(Array.from({ length: concurrency }, visitInTurn))
 }
+
+/** Wraps `task` so that each call starts only after the previous one has settled. */
+export function oneAtATime<Args extends unknown[], Result>(
+  task: (...args: Args) => Promise<Result>,
+): (...args: Args) => Promise<Result> {
+  let last: Promise<unknown> = Promise.resolve()
+  return (...args) => {
+    const run = last.then(() => task(...args))
+    last = run.catch(() => undefined)
+    return run
+  }
+}

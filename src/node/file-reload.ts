@@ -1,6 +1,7 @@
 import type { AccessPolicy } from '../../core/ports/access-policy.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { errorMessage } from '../../core/errors.ts'
+import { oneAtATime } from '../../core/promises.ts'
 import type { ReloadResult } from '../schemas/admin/node-settings.ts'
 
 /** Reads its files, and returns a function that puts them into effect. */
@@ -28,12 +29,7 @@ interface FileReloadParts {
 export type ReloadFiles = () => Promise<ReloadResult>
 
 export function fileReloader(parts: FileReloadParts): ReloadFiles {
-  let last: Promise<unknown> = Promise.resolve()
-  return () => {
-    const run = last.then(() => reload(parts))
-    last = run.catch(() => undefined)
-    return run
-  }
+  return oneAtATime(() => reload(parts))
 }
 
 async function reload(parts: FileReloadParts): Promise<ReloadResult> {

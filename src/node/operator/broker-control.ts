@@ -29,9 +29,7 @@ import type {
   SessionDetails,
   SessionOwner,
   SessionQuery,
-  SortedSessions,
 } from '../../schemas/admin/node-control.ts'
-import type { SortedSessionsQuery } from '../../schemas/admin/sorted-sessions.ts'
 import type { ClientControl } from '../../../core/ports/operator/client-control.ts'
 import type { ReadinessCheck } from '../../../core/ports/operator/node-status.ts'
 import type {
@@ -61,7 +59,7 @@ import { readSessionContents } from './session-contents.ts'
 import { describeWill } from './session-will.ts'
 import { Listings } from './listings.ts'
 import { matchingSessions } from './session-listings.ts'
-import { SessionSorter } from './session-sorter.ts'
+import { sessionSorter } from './session-sorter.ts'
 import type { Page } from '../../../core/ports/operator/page.ts'
 
 /** Timeout for the other members to confirm that they no longer route to a drained node; the drain then retries. */
@@ -83,6 +81,7 @@ export class BrokerControl implements NodeControl {
   readonly clients: ClientControl
   readonly rebalancing: MemberRebalancing
   readonly handover: ShortageHandover
+  readonly sortedSessions: NodeControl['sortedSessions']
   readonly #drain: Drain
   readonly #reconnects: ReconnectTracker
   /** Set while `drainWithin` waits. */
@@ -91,14 +90,13 @@ export class BrokerControl implements NodeControl {
   readonly #context: ControlContext
   readonly #keys: CoordinationKeys
   readonly #listings: Listings<LocalSession>
-  readonly #sorter: SessionSorter
 
   constructor(context: ControlContext, clients: ClientControl) {
     this.clients = clients
     this.#context = context
     this.#keys = coordinationKeys(context.cluster)
     this.#listings = new Listings(context.random)
-    this.#sorter = new SessionSorter(context.clients, context.clock)
+    this.sortedSessions = sessionSorter(context.clients, context.clock)
     const { coordinator } = context
     const probes = new ClusterProbes({ ...context, keys: this.#keys })
     const reconnects = (this.#reconnects = new ReconnectTracker({ ...context, probes }))
@@ -256,10 +254,6 @@ export class BrokerControl implements NodeControl {
 
   moreSessions(next: string): Page<LocalSession> | undefined {
     return this.#listings.more(next)
-  }
-
-  sortedSessions(query: SortedSessionsQuery): Promise<SortedSessions> {
-    return this.#sorter.page(query)
   }
 
   async forgetNode(nodeId: NodeId, isForced = false): ReturnType<NodeControl['forgetNode']> {

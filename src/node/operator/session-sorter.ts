@@ -1,6 +1,7 @@
 import type { ClientId } from '../../../core/ids.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { LocalSession } from '../../../core/ports/operator/node-control.ts'
+import { oneAtATime } from '../../../core/promises.ts'
 import { queueNameOf } from '../../../core/queues/queue-names.ts'
 import type { SortedSessions } from '../../schemas/admin/node-control.ts'
 import { sessionOrder, type SortedSessionsQuery } from '../../schemas/admin/sorted-sessions.ts'
@@ -13,38 +14,25 @@ interface SortableSessions {
   describe(clientId: ClientId): LocalSession | undefined
 }
 
-/** Selects a page of sorted sessions with a full scan, so that publishing has no index to maintain. */
-export class SessionSorter {
-  readonly #source: SortableSessions
-  readonly #clock: Pick<Clock, 'defer'>
-  /** Scans run one at a time, so that concurrent requests do not lengthen an event loop turn. */
-  #lastScan: Promise<unknown> = Promise.resolve()
-
-  constructor(source: SortableSessions, clock: Pick<Clock, 'defer'>) {
-    this.#source = source
-    this.#clock = clock
-  }
-
-  page(query: SortedSessionsQuery): Promise<SortedSessions> {
-    const scan = this.#lastScan.then(() => this.#scan(query))
-    this.#lastScan = scan.catch(() => undefined)
-    return scan
-  }
-
-  async #scan(query: SortedSessionsQuery): Promise<SortedSessions> {
+/**
+ * Returns a function that selects a page of sorted sessions with a full scan, so that publishing has no index to maintain. Scans run one
+ * at a time, so that concurrent requests do not lengthen an event loop turn.
+ */
+export function sessionSorter(source: SortableSessions, clock: Pick<Clock, 'defer'>) {
+  return oneAtATime(async (query: SortedSessionsQuery): Promise<SortedSessions> => {
     const { prefix, connected, limit, after, afterValue = 0 } = query
     const matches = detailsMatcher(query)
     const compare = sessionOrder(query.sort)
     const start =
       after === undefined ? undefined : { clientId: after, queued: afterValue, dropped: afterValue }
     const page = { sessions: [] as LocalSession[], total: 0, offset: 0 }
-    const clientIds = this.#source.clientIds()
+    const clientIds = source.clientIds()
     for (let at = 0; at < clientIds.length; at += SESSIONS_PER_TURN) {
-      await new Promise<void>(resolve => this.#clock.defer(resolve))
+      await new Promise<void>(resolve => clock.defer(resolve))
       const last = page.sessions[limit - 1]
       for (const clientId of clientIds.slice(at, at + SESSIONS_PER_TURN)) {
         if (!clientId.startsWith(prefix) || queueNameOf(clientId) !== undefined) continue
-        const session = this.#source.describe(clientId)
+        const session = source.describe(clientId)
         if (session === undefined || connected === !session.connected || !matches(session)) continue
         page.total++
         if (start !== undefined && compare(session, start) <= 0) page.offset++
@@ -53,5 +41,5 @@ export class SessionSorter {
       page.sessions.sort(compare).splice(limit)
     }
     return page
-  }
+  })
 }

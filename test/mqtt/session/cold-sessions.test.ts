@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import { ClientRules } from '../../../src/auth/client-rules.ts'
 import { ClientDirectory } from '../../../src/mqtt/connection/client-directory.ts'
-import { SessionSorter } from '../../../src/node/operator/session-sorter.ts'
+import { sessionSorter } from '../../../src/node/operator/session-sorter.ts'
 import { MemoryStore } from '../../../sim/ports/memory-store.ts'
 import { session, subscription } from '../../contract/session-journal-contract.ts'
 import { sessionJournal } from '../../storage/harnesses.ts'
@@ -43,8 +43,8 @@ describe('Cold sessions', () => {
   it('are sorted and filtered without being loaded', async () => {
     await harness.restore()
     const clients = new ClientDirectory(harness.broker.sessions, harness.timeline, {})
-    const sorter = new SessionSorter(clients, { defer: task => void setImmediate(task) })
-    const { sessions } = await sorter.page({ prefix: '', user: 'guest', sort: 'queued', limit: 5 })
+    const sortedPage = sessionSorter(clients, { defer: task => void setImmediate(task) })
+    const { sessions } = await sortedPage({ prefix: '', user: 'guest', sort: 'queued', limit: 5 })
     assert.equal(held().cold.size, 2)
     held().cold.load('guest')
     assert.deepEqual(sessions, [clients.describe('guest')])

@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict'
-import { SESSIONS_PER_TURN, SessionSorter } from '../../../src/node/operator/session-sorter.ts'
+import { SESSIONS_PER_TURN, sessionSorter } from '../../../src/node/operator/session-sorter.ts'
 import { localSession } from '../../admin/fake-node.ts'
 
-describe('SessionSorter', () => {
+describe('sessionSorter', () => {
   const clientIds = Array.from({ length: 2 * SESSIONS_PER_TURN + 1 }, (_, i) => String(i))
   const sessionOf = (clientId: string) => ({ ...localSession(clientId), queued: Number(clientId) % 7 })
   const query = { prefix: '', sort: 'queued', limit: 1000 } as const
   const clock = { defer: (task: () => void) => void setImmediate(task) }
 
   it('returns every session once and in order, also when pages end among equal values', async () => {
-    const sorter = new SessionSorter({ clientIds: () => clientIds, describe: sessionOf }, clock)
+    const sortedPage = sessionSorter({ clientIds: () => clientIds, describe: sessionOf }, clock)
     const found: ReturnType<typeof sessionOf>[] = []
     while (found.length < clientIds.length) {
       const last = found.at(-1)
-      const { sessions, total, offset } = await sorter.page({
+      const { sessions, total, offset } = await sortedPage({
         ...query,
         after: last?.clientId,
         afterValue: last?.queued,
@@ -35,8 +35,8 @@ describe('SessionSorter', () => {
     const read = (): undefined => {
       reads++
     }
-    const sorter = new SessionSorter({ clientIds: () => clientIds, describe: read }, clock)
-    const pages = Promise.all([sorter.page(query), sorter.page(query)])
+    const sortedPage = sessionSorter({ clientIds: () => clientIds, describe: read }, clock)
+    const pages = Promise.all([sortedPage(query), sortedPage(query)])
     for (let before = 0; reads < 2 * clientIds.length; before = reads) {
       await new Promise<void>(clock.defer)
       assert.ok(reads - before <= SESSIONS_PER_TURN)
