@@ -36,7 +36,7 @@ import { brokerReadiness, workersReadiness, type Phase } from './operator/broker
 import { describeCluster } from './operator/cluster-status.ts'
 import { ownReplicaMetrics } from './metrics/replica-metrics.ts'
 import { nodeMetrics } from './metrics/node-metrics.ts'
-import { JournalUpgrade } from './replication/journal-upgrade.ts'
+import { upgradeJournal } from './replication/journal-upgrade.ts'
 import { PropertySharing } from './replication/property-sharing.ts'
 import type { ReplicaManager } from './replication/replica-manager.ts'
 import type { OperatorMessages } from './operator/operator-messages.ts'
@@ -76,13 +76,13 @@ export class BrokerNode implements NodeStatusSource {
   readonly #onFailed: ((error: Error) => void)[] = []
   #failure: Error | undefined
   readonly #replicaManager: ReplicaManager | undefined
-  readonly #journalUpgrade: JournalUpgrade
   readonly #propertySharing: PropertySharing
   readonly #routeRecovery: RouteRecovery
   readonly #meshPeers: MeshPeers
   #phase: Phase = 'new'
   #storeError: string | undefined
   #loadReports: Timer | undefined
+  #journalUpgrade: Timer | undefined
 
   constructor(systemPorts: BrokerPorts, options: BrokerOptions) {
     const ports = (this.#ports = { ...systemPorts, clock: new ClusterClock(systemPorts.clock) })
@@ -99,7 +99,6 @@ export class BrokerNode implements NodeStatusSource {
     this.#propertySharing = new PropertySharing(ports)
     this.#replicaManager = assembleReplication(ports, options, cluster, this.#propertySharing)
     this.diskWatchdog = new DiskWatchdog(ports, this.#replicaManager)
-    this.#journalUpgrade = new JournalUpgrade(ports)
     this.#meshPeers = new MeshPeers({ ...cluster.context, leaseTtlMs: options.coordination.leaseTtlMs })
 
     const isServing = (): boolean => this.#phase === 'serving'
@@ -169,7 +168,7 @@ export class BrokerNode implements NodeStatusSource {
     this.#membersChanged(this.coordinator.members)
     this.coordinator.ownership.resumeMigrations()
     // A promoted replica's sessions are about to leave, so they are not worth converting.
-    if (standIn === undefined) this.#journalUpgrade.start(sessions.arrivals)
+    if (standIn === undefined) this.#journalUpgrade = upgradeJournal(this.#ports, sessions.arrivals)
     for (const feature of this.#lifecycles) feature.start?.(() => this.#serveWhenSynchronized())
     this.#serveWhenSynchronized()
     this.#loadReports = clock.repeat(LOAD_INTERVAL_MS, () => {
@@ -306,7 +305,7 @@ export class BrokerNode implements NodeStatusSource {
     const mayRetire = this.#holdsNothing && !this.hasFailed
     if (hadJoined && mayRetire) this.forwarder.announceLeave()
     this.forwarder.stop()
-    this.#journalUpgrade.stop()
+    this.#journalUpgrade?.cancel()
     this.#propertySharing.stop()
     this.#replicaManager?.stop()
     if (hadJoined) await this.coordinator.leave(mayRetire, this.mqtt.sessions.haveMigrated)

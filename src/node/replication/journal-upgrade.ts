@@ -13,49 +13,39 @@ const UPGRADE_DELAY_MS = 10_000
 const SESSIONS_PER_SLICE = 100
 const SLICE_PAUSE_MS = 20
 
-export class JournalUpgrade {
-  readonly #ports: JournalUpgradePorts
-  #timer: Timer | undefined
-
-  constructor(ports: JournalUpgradePorts) {
-    this.#ports = ports
-  }
-
-  /** Call after the journal has loaded. */
-  start(migrated: MigratedSessions): void {
-    const { clock, journal } = this.#ports
-    const slices = this.#convert(migrated)
-    const continueAfter = (sequence: number): void => {
-      if (journal.committed >= sequence) {
-        if (slices.next().done === true) return
-        sequence = journal.appended
-      }
-      this.#timer = clock.schedule(SLICE_PAUSE_MS, () => continueAfter(sequence))
+/** Starts the conversion. Call after the journal has loaded. */
+export function upgradeJournal(ports: JournalUpgradePorts, migrated: MigratedSessions): Timer {
+  const { clock, journal } = ports
+  const slices = convert(ports, migrated)
+  const continueAfter = (sequence: number): void => {
+    if (journal.committed >= sequence) {
+      if (slices.next().done === true) return
+      sequence = journal.appended
     }
-    this.#timer = clock.schedule(UPGRADE_DELAY_MS, () => continueAfter(0))
+    timer = clock.schedule(SLICE_PAUSE_MS, () => continueAfter(sequence))
   }
+  let timer = clock.schedule(UPGRADE_DELAY_MS, () => continueAfter(0))
+  return { cancel: () => timer.cancel() }
+}
 
-  stop(): void {
-    this.#timer?.cancel()
-  }
-
-  *#convert(migrated: MigratedSessions): Generator<void, void> {
-    const { journal, logger } = this.#ports
-    const listed = yield* inSlices(journal.convertSubscriptions())
-    if (listed > 0)
-      logger.info('converted the stored subscriptions', {
-        event: 'storage.converted',
-        layout: 'list',
-        sessions: listed,
-      })
-    const archived = yield* inSlices(migrated.convertWatermarks())
-    if (archived > 0)
-      logger.info('converted the stored watermarks of migrated sessions', {
-        event: 'storage.watermarks-converted',
-        archived: true,
-        sessions: archived,
-      })
-  }
+function* convert(
+  { journal, logger }: JournalUpgradePorts,
+  migrated: MigratedSessions,
+): Generator<void, void> {
+  const listed = yield* inSlices(journal.convertSubscriptions())
+  if (listed > 0)
+    logger.info('converted the stored subscriptions', {
+      event: 'storage.converted',
+      layout: 'list',
+      sessions: listed,
+    })
+  const archived = yield* inSlices(migrated.convertWatermarks())
+  if (archived > 0)
+    logger.info('converted the stored watermarks of migrated sessions', {
+      event: 'storage.watermarks-converted',
+      archived: true,
+      sessions: archived,
+    })
 }
 
 /** Runs the steps, yields after each slice of them, and returns their number. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
-import { JournalUpgrade } from '../../../src/node/replication/journal-upgrade.ts'
+import { upgradeJournal } from '../../../src/node/replication/journal-upgrade.ts'
 import { createLogger } from '../../../src/observability/logger.ts'
 import { MemoryStore } from '../../../sim/ports/memory-store.ts'
 import { encodeSubscription } from '../../../src/storage/session-record-codec.ts'
@@ -9,7 +9,7 @@ import { sessionJournal } from '../../storage/harnesses.ts'
 
 const SESSIONS = 250
 
-describe('JournalUpgrade', () => {
+describe('upgradeJournal', () => {
   it('converts the subscription rows of release 0.2.0 to lists, in slices and after a delay', async () => {
     const clock = new VirtualClock()
     const store = new MemoryStore({ clock })
@@ -27,7 +27,7 @@ describe('JournalUpgrade', () => {
     const journal = sessionJournal(store)
     await loaded(journal)
     const logger = createLogger({ level: 'error', format: 'json' })
-    new JournalUpgrade({ clock, logger, journal }).start({ convertWatermarks: () => [].values() })
+    upgradeJournal({ clock, logger, journal }, { convertWatermarks: () => [].values() })
     assert.deepEqual(
       [await listsAfter(9990), await listsAfter(20), await listsAfter(100)],
       [0, 100, SESSIONS],
