@@ -11,8 +11,6 @@ const CRASH_LOOP_MIN = 3
 /** The file has this line from a start until a clean stop. Each other line is the wall clock time of a crash. */
 const RUNNING = 'running'
 
-type Ports = ClockAndLogger
-
 /**
  * Counts how often a node or worker has recently ended without a clean stop. A crash is dated by the start that finds it. The history is
  * advisory, so a file that cannot be read or written only causes a log line.
@@ -26,12 +24,12 @@ export class CrashHistory {
   /** The number of recent crashes if the previous process crashed too, or else 0. Set by `open`. */
   loopLength = 0
   readonly #file: NoteFile
-  readonly #ports: Ports
+  readonly #ports: ClockAndLogger
   /** In `Clock.now` time, so that a change of the wall clock cannot prolong the warning. */
   #crashesMs: number[] = []
   #hasFailed = false
 
-  constructor(file: NoteFile, ports: Ports) {
+  constructor(file: NoteFile, ports: ClockAndLogger) {
     this.#file = file
     this.#ports = ports
   }

@@ -14,14 +14,11 @@ import type { NodeId } from '../../core/ids.ts'
 import type { BrokerPorts } from './broker-ports.ts'
 
 interface OfflineNodesContext extends Pick<BrokerPorts, 'clock' | 'logger'> {
-  readonly coordinator: Pick<Coordinator, 'absentNodes' | 'knownNodes'>
-  readonly peers: Pick<
-    ForwardPeers,
-    'byId' | 'offlineNodes' | 'expectBack' | 'forget' | 'remove' | 'isMember'
-  >
-  readonly keptInterest: Pick<KeptInterest, 'keep'>
-  readonly offlineInterest: Pick<OfflineInterest, 'setGone' | 'onKnown'>
-  readonly remoteIndex: Pick<HashedRemoteIndex, 'nodes'>
+  readonly coordinator: Coordinator
+  readonly peers: ForwardPeers
+  readonly keptInterest: KeptInterest
+  readonly offlineInterest: OfflineInterest
+  readonly remoteIndex: HashedRemoteIndex
   /** Called when a node has left permanently, so that other components can drop their state for it. */
   readonly onLeft: (nodeId: NodeId) => void
 }

@@ -86,9 +86,7 @@ export function retireWorkers(
       } catch (error) {
         logger.warn(
           'the data directory of a former worker holds no sessions but could not be deleted; delete it by hand',
-          {
-            ...{ event: 'worker.directory-left', dataDir, error: String(error) },
-          },
+          { event: 'worker.directory-left', dataDir, error: String(error) },
         )
         return
       }

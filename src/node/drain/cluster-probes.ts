@@ -25,6 +25,7 @@ export class ClusterProbes {
     this.#context = context
   }
 
+  /** Returns the clients whose sessions another member owns; none if the coordination store is unavailable. Never rejects. */
   async ownedElsewhere(clientIds: readonly ClientId[]): Promise<readonly ClientId[]> {
     const { coordinationStore, keys, nodeId } = this.#context
     const reads = clientIds.map(clientId => ({ type: 'get', key: keys.session(clientId) }) as const)
@@ -34,6 +35,7 @@ export class ClusterProbes {
     return clientIds.filter((_, index) => owners[index] !== nodeId)
   }
 
+  /** True if a round trip to the other members takes too long. Call periodically. */
   arePeersSlow(): boolean {
     const { clock, coordinator, forwarder } = this.#context
     if (this.#flush === undefined) {

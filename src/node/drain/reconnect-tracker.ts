@@ -7,19 +7,15 @@
 import type { ClientId } from '../../../core/ids.ts'
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import type { ClientDirectory } from '../../mqtt/connection/client-directory.ts'
+import type { ClusterProbes } from './cluster-probes.ts'
 import { ReconnectWindow } from './reconnect-window.ts'
 
-export interface ReconnectPorts {
+interface ReconnectPorts {
   readonly clock: Clock
   /** The number of workers of this member's node. */
   readonly workerCount: number
   readonly clients: Pick<ClientDirectory, 'stateOf'>
-  readonly probes: {
-    /** Returns the clients whose sessions another member owns; none if the coordination store is unavailable. Never rejects. */
-    ownedElsewhere(clientIds: readonly ClientId[]): Promise<readonly ClientId[]>
-    /** True if a round trip to the other members takes too long. Call periodically. */
-    arePeersSlow(): boolean
-  }
+  readonly probes: Pick<ClusterProbes, 'ownedElsewhere' | 'arePeersSlow'>
 }
 
 interface Outage {

@@ -27,7 +27,8 @@ const logEvents: Readonly<Record<LoggedEvent, LogEvent>> = {
 
 /** Logs cluster events as this node sees them, and keeps the latest for `/cluster/status`. */
 export class ClusterEventLog {
-  #events: ClusterEvent[] = []
+  /** The most recent events, oldest first. */
+  events: ClusterEvent[] = []
   #members: ReadonlyMap<NodeId, Member> = new Map()
   #isTooLarge = false
   readonly #clock: Pick<Clock, 'wallNow'>
@@ -36,11 +37,6 @@ export class ClusterEventLog {
   constructor(clock: Pick<Clock, 'wallNow'>, logger: Logger) {
     this.#clock = clock
     this.#logger = logger
-  }
-
-  /** The most recent events, oldest first. */
-  get events(): readonly ClusterEvent[] {
-    return this.#events
   }
 
   /** Records the members that joined, left or changed state. Call it on every membership change. */
@@ -85,7 +81,7 @@ export class ClusterEventLog {
   }
 
   #keep(event: ClusterEvent['event'], nodeId: string, detail: string): void {
-    this.#events.push({ atMs: this.#clock.wallNow(), event, nodeId, detail })
-    if (this.#events.length > EVENTS_MAX) this.#events = this.#events.slice(-EVENTS_MAX)
+    this.events.push({ atMs: this.#clock.wallNow(), event, nodeId, detail })
+    if (this.events.length > EVENTS_MAX) this.events = this.events.slice(-EVENTS_MAX)
   }
 }
