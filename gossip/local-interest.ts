@@ -93,7 +93,8 @@ export class LocalInterest {
   #migrationBatch: Timer | undefined
   #isDraining = false
   #isStopped = false
-  #sequence = 0
+  /** Number of changes that have been announced. */
+  sequence = 0
   #generation = 1
   #exactCount = 0
   #bloom = new CountingBloom(minimumBloomBits(0))
@@ -128,10 +129,6 @@ export class LocalInterest {
   /** Time of the oldest unannounced change; Infinity if there is none. */
   get pendingSinceMs(): number {
     return this.hasPending ? this.#firstPendingMs : Infinity
-  }
-
-  get sequence(): number {
-    return this.#sequence
   }
 
   get size(): InterestSize {
@@ -289,7 +286,7 @@ export class LocalInterest {
     if (this.#self === undefined) throw new Error('the interest exchange was not started')
     return {
       incarnation: this.#self.incarnation,
-      sequence: this.#sequence,
+      sequence: this.sequence,
       generation: this.#generation,
       bits: this.#bloom.bits,
       exactCount: this.#exactCount,
@@ -377,12 +374,12 @@ export class LocalInterest {
     if (this.#self === undefined) return
     if (!this.hasPending) return this.#removeUnhashed()
     const { exact, patterns } = this.#applyPending()
-    const firstSequence = this.#sequence + 1
+    const firstSequence = this.sequence + 1
     this.batchChanges = exact.count + patterns.length
-    this.#sequence += this.batchChanges
+    this.sequence += this.batchChanges
     const generation = this.#generation
     const messages = encodeDeltas({ ...this.#self, firstSequence, generation, exact, patterns })
-    this.#components.publish(messages, this.#sequence, this.#firstPendingMs)
+    this.#components.publish(messages, this.sequence, this.#firstPendingMs)
     this.#resizeIfDue()
     this.#removeUnhashed()
   }

@@ -28,8 +28,8 @@ export class TopicTable {
   #isUsed = new Uint8Array(NODES_MIN)
   /** The number of cursors at each node that has any. */
   readonly #pins = new Map<number, number>()
-  /** The lowest node number that has never been assigned. */
-  #end = 1
+  /** Exclusive upper bound of the node numbers: the lowest one that has never been assigned. */
+  end = 1
   /** Head of the free list, which is linked through `#nexts`. */
   #free = NONE
   /** The first node in each of the hash table's slots, or 0. The table grows one slot at a time, by linear hashing. */
@@ -52,11 +52,6 @@ export class TopicTable {
   constructor(secret: number) {
     this.#secret = secret | 0
     this.#multiplier = mix32(secret ^ 0x9e3779b9) | 1
-  }
-
-  /** Exclusive upper bound of the node numbers. */
-  get end(): number {
-    return this.#end
   }
 
   /** Enlarges the hash table for about this many topics, which is much cheaper while it is empty. */
@@ -196,10 +191,10 @@ export class TopicTable {
       this.#free = this.#nexts[free] as number
       return free
     }
-    const node = this.#end++
+    const node = this.end++
     if (node === this.#parents.length) this.#grow()
     this.#children[node] = NONE
-    this.reserve(this.#end)
+    this.reserve(this.end)
     return node
   }
 
@@ -271,11 +266,11 @@ export class TopicTable {
   }
 
   #grow(): void {
-    this.#parents = grown(this.#parents, this.#end)
-    this.#children = grown(this.#children, this.#end)
-    this.#nexts = grown(this.#nexts, this.#end)
-    this.#previous = grown(this.#previous, this.#end)
-    this.#isUsed = grown(this.#isUsed, this.#end)
+    this.#parents = grown(this.#parents, this.end)
+    this.#children = grown(this.#children, this.end)
+    this.#nexts = grown(this.#nexts, this.end)
+    this.#previous = grown(this.#previous, this.end)
+    this.#isUsed = grown(this.#isUsed, this.end)
     this.#chains = grown(this.#chains, 2 * this.#parents.length)
   }
 }
