@@ -6,22 +6,15 @@
  */
 import type { NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
-import type { Clock, Timer } from '../../core/ports/clock.ts'
-import type { PeerTransport } from '../../core/ports/peer-transport.ts'
+import type { Timer } from '../../core/ports/clock.ts'
 import type { LocalMatch, SharedTarget } from '../../core/ports/routing.ts'
 import type { Publication } from '../../core/publication.ts'
-import type { LocalRouter } from '../local-router.ts'
 import { encodeText, frameKind } from '../wire/forward-codec.ts'
 import { reportedBytes, sharedFilter } from './peer-backlogs.ts'
+import type { ForwarderComponents } from './forward-context.ts'
 
 const RECHECK_INTERVAL_MS = 500
 const NO_PAYLOAD = new Uint8Array(0)
-
-interface ReporterComponents {
-  readonly transport: Pick<PeerTransport, 'send' | 'isUp' | 'addPeerListener'>
-  readonly local: Pick<LocalRouter, 'backlogOfForward'>
-  readonly clock: Clock
-}
 
 interface Report {
   /** The forward that caused the report, without its content. It is matched again to see whether the report still applies. */
@@ -34,13 +27,13 @@ interface Report {
 export class BacklogReporter {
   /** True while this node is in a critical shortage and no other node can take its sessions. */
   isNeeded: () => boolean = () => false
-  readonly #components: ReporterComponents
+  readonly #components: ForwarderComponents
   /** By filter. */
   readonly #reports = new Map<string, Report>()
   #byteCount = 0
   #timer: Timer | undefined
 
-  constructor(components: ReporterComponents) {
+  constructor(components: ForwarderComponents) {
     this.#components = components
     const reset = ({ nodeId }: { nodeId: NodeId }): void => {
       for (const { peers } of this.#reports.values()) peers.delete(nodeId)

@@ -1,7 +1,5 @@
 /** Asks other nodes which waiting messages of a shared subscription their members could take, and responds to them (PROTOCOL 12.6). */
 import type { NodeId } from '../../core/ids.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { LocalDelivery } from '../../core/ports/routing.ts'
 import { mayTakeOver } from '../index/group-members.ts'
 import type { LocalRouter } from '../local-router.ts'
@@ -16,24 +14,19 @@ import {
 } from '../wire/demand-codec.ts'
 import { frameKind } from '../wire/forward-codec.ts'
 import { isSame } from './shared-dispatch-log.ts'
+import type { ForwarderComponents } from './forward-context.ts'
 
 const RESPONSE_TIMEOUT_MS = 1000
 /** How long a node is not asked after a timeout, so that it does not delay every move to the others. A late response ends the pause. */
 const PAUSE_MS = 5000
 
-interface DemandComponents {
-  readonly transport: Pick<PeerTransport, 'send' | 'capabilities'>
-  readonly local: LocalRouter
-  readonly clock: Clock
-}
-
 export class DemandQueries {
-  readonly #components: DemandComponents
+  readonly #components: ForwarderComponents
   readonly #pending = new Map<number, (demand: Demand | undefined) => void>()
   readonly #pausedUntilMs = new Map<NodeId, number>()
   #lastId = 0
 
-  constructor(components: DemandComponents) {
+  constructor(components: ForwarderComponents) {
     this.#components = components
   }
 

@@ -9,11 +9,11 @@
  */
 import type { NodeId } from '../../core/ids.ts'
 import { oncePerTurn } from '../../core/once-per-turn.ts'
-import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { Timer } from '../../core/ports/clock.ts'
 import type { ControlRelay } from '../../core/ports/control-relay.ts'
-import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import { decodePosition, encodePosition, frameKind } from '../wire/forward-codec.ts'
 import type { ForwardPeer } from './forward-peer.ts'
+import type { ForwarderComponents } from './forward-context.ts'
 
 /** FLUSH broadcasts are spaced by this time multiplied by the number of live peers, since thousands of migrations may request one. */
 const FLUSH_MS_PER_PEER = 4
@@ -36,16 +36,10 @@ interface Wait {
   unflushed: readonly NodeId[]
 }
 
-interface FlushPorts {
-  readonly transport: Pick<PeerTransport, 'send'>
-  readonly relay?: ControlRelay
-  readonly clock: Clock
-}
-
 export class FlushRounds {
   /** Called for every FLUSHED, with the latest round that the peer has answered. */
   onPeerFlushed: ((nodeId: NodeId, round: number) => void) | undefined
-  readonly #ports: FlushPorts
+  readonly #components: ForwarderComponents
   readonly #peers: ReadonlyMap<NodeId, ForwardPeer>
   #round = 0
   /** The latest flush round whose FLUSH requests have been started. */
@@ -59,9 +53,9 @@ export class FlushRounds {
   readonly #waitsByNode = new Map<NodeId, Wait[]>()
   readonly #checkSoon: () => void
 
-  constructor(ports: FlushPorts, peers: ReadonlyMap<NodeId, ForwardPeer>) {
-    this.#ports = ports
-    this.#checkSoon = oncePerTurn(ports.clock, () => this.#check())
+  constructor(components: ForwarderComponents, peers: ReadonlyMap<NodeId, ForwardPeer>) {
+    this.#components = components
+    this.#checkSoon = oncePerTurn(components.clock, () => this.#check())
     this.#peers = peers
   }
 
@@ -94,9 +88,9 @@ export class FlushRounds {
     const intervalMs = flushIntervalMs(members, this.#requests)
     this.#requests = 0
     this.#begun = this.#round
-    if (this.#ports.relay !== undefined) this.#askThrough(this.#ports.relay)
+    if (this.#components.relay !== undefined) this.#askThrough(this.#components.relay)
     for (const peer of this.#peers.values()) this.ask(peer)
-    this.#pause = this.#ports.clock.schedule(intervalMs, () => {
+    this.#pause = this.#components.clock.schedule(intervalMs, () => {
       this.#pause = undefined
       if (this.#requests > 0) this.#begin()
     })
@@ -127,7 +121,7 @@ export class FlushRounds {
     if (!this.#isDue(peer)) return
     const round = Math.max(this.#begun, peer.flush.wanted)
     const frame = encodePosition(frameKind.flush, round)
-    if (this.#ports.transport.send(peer.nodeId, 'forward', frame)) peer.flush.asked = round
+    if (this.#components.transport.send(peer.nodeId, 'forward', frame)) peer.flush.asked = round
   }
 
   /** Handles a relayed FLUSH or FLUSHED. Returns false for an invalid or any other frame. */
@@ -136,7 +130,7 @@ export class FlushRounds {
     if (frame[0] === frameKind.flushed) return this.onFlushed(peer, token)
     if (frame[0] !== frameKind.flush || token === 0) return false
     if (peer.queue.count > 0 || peer.hasSentQos0) return this.onFlush(peer, token)
-    this.#ports.relay?.respond(peer.nodeId, 'forward', encodePosition(frameKind.flushed, token))
+    this.#components.relay?.respond(peer.nodeId, 'forward', encodePosition(frameKind.flushed, token))
     return true
   }
 
@@ -165,7 +159,7 @@ export class FlushRounds {
   answer({ nodeId, flush, queue }: ForwardPeer): void {
     if (flush.token === 0 || !queue.hasPassed(flush.end)) return
     const frame = encodePosition(frameKind.flushed, flush.token)
-    if (this.#ports.transport.send(nodeId, 'forward', frame)) flush.token = 0
+    if (this.#components.transport.send(nodeId, 'forward', frame)) flush.token = 0
   }
 
   /** Schedules a check of the pending flush waits after the peers or their responses have changed. */

@@ -8,20 +8,15 @@
  */
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
-import type { OutboxJournal } from '../../core/ports/storage/outbox-journal.ts'
 import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import { isQueueOffer } from '../local-router.ts'
 import { isForGroup, qosOf, topicOf } from '../wire/forward-codec.ts'
 import { ForwardPeer } from './forward-peer.ts'
-import type { ForwarderStats, ForwardQueueStatus } from './forwarder-stats.ts'
+import type { ForwardQueueStatus } from './forwarder-stats.ts'
 import type { OutgoingForward } from './outgoing-forwards.ts'
 import { Outbox } from './outbox.ts'
-import { PeerQueue, type OutboxLimits, type PeerQueueComponents, type Undelivered } from './peer-queue.ts'
-
-interface PeersComponents extends Omit<PeerQueueComponents, 'limits' | 'onSpooling'> {
-  readonly outboxJournal: OutboxJournal
-  readonly stats: ForwarderStats
-}
+import { PeerQueue, type OutboxLimits, type Undelivered } from './peer-queue.ts'
+import type { ForwardContext } from './forward-context.ts'
 
 /** Callbacks to the forwarder, which sends the queued publications. All but `onRefilled` are called synchronously. */
 export interface ForwardPeersListener {
@@ -37,7 +32,7 @@ export interface ForwardPeersListener {
 }
 
 export class ForwardPeers {
-  readonly #components: PeersComponents
+  readonly #context: ForwardContext
   readonly #limits: OutboxLimits
   readonly #listener: ForwardPeersListener
   /** The peers that a journal commit may concern, so that the work per commit does not grow with the cluster. */
@@ -51,8 +46,8 @@ export class ForwardPeers {
   /** New queues continue after the sequences of the removed ones, because a restored store can let an ended incarnation resume. */
   #lastRemovedSequence = 0
 
-  constructor(components: PeersComponents, outboxLimits: OutboxLimits, listener: ForwardPeersListener) {
-    this.#components = components
+  constructor(context: ForwardContext, outboxLimits: OutboxLimits, listener: ForwardPeersListener) {
+    this.#context = context
     this.#limits = outboxLimits
     this.#listener = listener
   }
@@ -91,7 +86,7 @@ export class ForwardPeers {
   /** Loads the outboxes of this node's earlier incarnations, and deletes their obsolete messages. Call it before forwarding anything. */
   async restore(isObsolete?: (topic: string) => boolean): Promise<void> {
     this.#isRouting = false
-    const { outboxJournal } = this.#components
+    const { outboxJournal } = this.#context
     const outboxes = new Map<NodeId, Outbox>()
     for await (const { nodeId, record } of outboxJournal.load()) {
       let outbox = outboxes.get(nodeId)
@@ -155,12 +150,12 @@ export class ForwardPeers {
       entry => isForSharedSubscription(entry) && (peer.isLeaving || !mayBeDelivered(entry)),
       undelivered => this.#listener.onTakenBack(nodeId, undelivered),
     )
-    this.#components.stats.abandoned += count
+    this.#context.stats.abandoned += count
     peer.discardedCount += count
     peer.updateFull()
     queue.refill()
     if (queue.count > 0 || peer.discardedCount === 0) return
-    this.#components.logger.warn('discarded the undelivered messages of a forgotten node', {
+    this.#context.logger.warn('discarded the undelivered messages of a forgotten node', {
       event: 'outbox.discarded',
       nodeId,
       count: peer.discardedCount,
@@ -192,13 +187,13 @@ export class ForwardPeers {
   }
 
   #newOutbox(nodeId: NodeId): Outbox {
-    return new Outbox(nodeId, this.#components.outboxJournal)
+    return new Outbox(nodeId, this.#context.outboxJournal)
   }
 
   #add(nodeId: NodeId, incarnation: Incarnation, outbox = this.#newOutbox(nodeId)): ForwardPeer {
     const onRefilled = (): void => this.#listener.onRefilled(peer)
     const onSpooling = (): void => void this.awaitingCommit.add(peer)
-    const queue = new PeerQueue({ ...this.#components, limits: this.#limits, onSpooling }, outbox, onRefilled)
+    const queue = new PeerQueue({ ...this.#context, limits: this.#limits, onSpooling }, outbox, onRefilled)
     const peer = new ForwardPeer(nodeId, incarnation, queue, onRefilled, () => this.#listener.onRoom())
     queue.outgoing.lastSequence = this.#lastRemovedSequence
     this.#byId.set(nodeId, peer)
@@ -216,10 +211,11 @@ export class ForwardPeers {
     const shared = peer.queue.takeBack(canRedispatch)
     this.#setOffline(peer)
     for (const undelivered of shared) this.#listener.onTakenBack(nodeId, undelivered)
-    this.#components.logger.info(
-      'a member is offline: messages for its sessions are spooled until it returns',
-      { event: 'member.offline', nodeId, kept: peer.queue.outbox.count },
-    )
+    this.#context.logger.info('a member is offline: messages for its sessions are spooled until it returns', {
+      event: 'member.offline',
+      nodeId,
+      kept: peer.queue.outbox.count,
+    })
   }
 
   #setOffline(peer: ForwardPeer): void {
@@ -229,7 +225,7 @@ export class ForwardPeers {
     const evicted = [...this.#offline].find(other => this.#byId.get(other)?.queue.count === 0)
     if (evicted === undefined) return
     this.forget(evicted)
-    this.#components.logger.warn(
+    this.#context.logger.warn(
       'too many nodes are offline: messages are no longer spooled for this one; remove retired nodes with grapevine nodes forget',
       { event: 'outbox.too-many-nodes', nodeId: evicted },
     )

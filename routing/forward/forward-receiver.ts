@@ -6,15 +6,10 @@
 import type { ClientId, Incarnation, NodeId } from '../../core/ids.ts'
 import { evictOldest } from '../../core/collections/evict-oldest.ts'
 import { limits } from '../../core/limits.ts'
-import type { Capacity } from '../../core/ports/capacity.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { PlainPacketReader } from '../../core/ports/plain-packet-reader.ts'
 import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { RetainedSink } from '../../core/ports/retained.ts'
 import type { BackPressure, PendingForward, HeldPublisher, HoldFilters } from '../../core/ports/routing.ts'
-import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import type { Publication } from '../../core/publication.ts'
-import type { Timeline } from '../../core/timeline.ts'
 import {
   decodePublish,
   encodePosition,
@@ -29,19 +24,8 @@ import { encodeHold } from '../wire/hold-codec.ts'
 import { BacklogReporter } from './backlog-reporter.ts'
 import { DeferredForwards, type DeferredForward } from './deferred-forwards.ts'
 import { IncomingForwards } from './incoming-forwards.ts'
-import { DUPLICATE, type LocalRouter, type Sender } from '../local-router.ts'
-
-export interface ReceiverComponents {
-  /** True if that node has confirmed on its current link that it has this node's interest. If omitted, all nodes count as confirmed. */
-  readonly isKnownTo?: (nodeId: NodeId) => boolean
-  readonly transport: Pick<PeerTransport, 'send' | 'isUp' | 'addPeerListener' | 'capabilities'>
-  readonly local: LocalRouter
-  readonly packets: PlainPacketReader
-  readonly journal: Pick<SessionJournal, 'appended' | 'committed'>
-  readonly room: Pick<Capacity, 'isCritical' | 'isDepleted' | 'isReserveSpent'>
-  readonly clock: Clock
-  readonly timeline: Pick<Timeline, 'now'>
-}
+import { DUPLICATE, type Sender } from '../local-router.ts'
+import type { ForwarderComponents } from './forward-context.ts'
 
 /** A sender that is the origin of no message id, so that `LocalRouter.deliverOnce` treats ids as relayed and checks for duplicates. */
 const NO_SENDER: Sender = { nodeId: undefined, incarnation: 0 }
@@ -86,13 +70,13 @@ export class ForwardReceiver {
   /** Stores forwarded retained messages. Set it before the transport starts; by default they are only delivered. */
   retained: RetainedSink = { apply: () => false }
   readonly reporter: BacklogReporter
-  readonly #components: ReceiverComponents
+  readonly #components: ForwarderComponents
   readonly #senders = new Map<NodeId, Source>()
   /** The senders with deliveries or refusals that are not reported yet, so that the work per commit does not grow with the cluster. */
   readonly #unanswered = new Map<NodeId, Source>()
   #isAcceptDue = false
 
-  constructor(components: ReceiverComponents) {
+  constructor(components: ForwarderComponents) {
     this.#components = components
     this.reporter = new BacklogReporter(components)
   }
@@ -360,12 +344,12 @@ export class ForwardReceiver {
  * same ordered channel as the ACCEPT, which therefore cannot overtake it.
  */
 class RemotePublisher implements HeldPublisher {
-  readonly #transport: ReceiverComponents['transport']
+  readonly #transport: PeerTransport
   readonly #nodeId: NodeId
   readonly #sequence: number
   #count = 0
 
-  constructor(transport: ReceiverComponents['transport'], nodeId: NodeId, sequence: number) {
+  constructor(transport: PeerTransport, nodeId: NodeId, sequence: number) {
     this.#transport = transport
     this.#nodeId = nodeId
     this.#sequence = sequence

@@ -5,20 +5,15 @@
  * A peer that was warned about is logged again when it catches up. A peer is warned about at most once per
  * `WARNING_INTERVAL_MS`; repeats are counted and logged at `debug`.
  */
-import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import type { ForwardPeer } from './forward-peer.ts'
-import type { ForwarderStats } from './forwarder-stats.ts'
+import type { ForwardContext } from './forward-context.ts'
 
 export const MEMBER_LAGGING =
   'a member is lagging: its messages are spooled to an on-disk outbox until it catches up'
 const WARNING_INTERVAL_MS = 60_000
 
-interface LaggingPeersComponents extends ClockAndLogger {
-  readonly stats: Pick<ForwarderStats, 'lateness'>
-}
-
 export class LaggingPeers {
-  readonly #components: LaggingPeersComponents
+  readonly #context: ForwardContext
   readonly #acceptTimeoutMs: number
   readonly #makeDurable: (peer: ForwardPeer) => void
   /** Peers that were warned about and have not caught up, with the monotonic time of the warning. */
@@ -26,19 +21,15 @@ export class LaggingPeers {
   readonly #nextWarningAtMs = new WeakMap<ForwardPeer, number>()
 
   /** `makeDurable` moves a peer's queue to disk. */
-  constructor(
-    components: LaggingPeersComponents,
-    acceptTimeoutMs: number,
-    makeDurable: (peer: ForwardPeer) => void,
-  ) {
-    this.#components = components
+  constructor(context: ForwardContext, acceptTimeoutMs: number, makeDurable: (peer: ForwardPeer) => void) {
+    this.#context = context
     this.#acceptTimeoutMs = acceptTimeoutMs
     this.#makeDurable = makeDurable
   }
 
   /** Starts the peer's lag timer, unless it is running or the queue is empty or in durable mode. Call after adding to the queue. */
   watch(peer: ForwardPeer): void {
-    peer.watchLag(this.#components.clock, this.#onLagging)
+    peer.watchLag(this.#context.clock, this.#onLagging)
   }
 
   /** Call when the peer accepts publications. Logs its recovery if it was warned about and has left durable mode. */
@@ -46,7 +37,7 @@ export class LaggingPeers {
     const sinceMs = this.#warnedAtMs.get(peer)
     if (sinceMs === undefined || peer.queue.isDurable) return
     this.#warnedAtMs.delete(peer)
-    const { clock, logger } = this.#components
+    const { clock, logger } = this.#context
     logger.info('a lagging member has caught up', {
       event: 'member.caught-up',
       peer: peer.nodeId,
@@ -55,7 +46,7 @@ export class LaggingPeers {
   }
 
   readonly #onLagging = (peer: ForwardPeer): void => {
-    const { clock, logger, stats } = this.#components
+    const { clock, logger, stats } = this.#context
     const { nodeId, queue } = peer
     stats.lateness++
     const nowMs = clock.now()

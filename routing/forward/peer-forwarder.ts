@@ -8,12 +8,8 @@
  * redispatched, or dropped and counted.
  */
 import type { ClientId, Incarnation, NodeId } from '../../core/ids.ts'
-import type { ControlRelay } from '../../core/ports/control-relay.ts'
-import type { Logger } from '../../core/ports/logger.ts'
-import type { OutboxJournal } from '../../core/ports/storage/outbox-journal.ts'
-import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
+import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import type { Acceptance, PendingForward, Forwarder, SharedTarget } from '../../core/ports/routing.ts'
-import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import type { PlainPacket, Publication } from '../../core/publication.ts'
 import { isForQueue } from '../local-router.ts'
 import {
@@ -30,11 +26,12 @@ import {
 import { isDemandFrame } from '../wire/demand-codec.ts'
 import { decodeHold } from '../wire/hold-codec.ts'
 import { DemandQueries } from './demand-queries.ts'
+import type { ForwarderComponents } from './forward-context.ts'
 import type { ForwardPeer } from './forward-peer.ts'
 import { ForwardPeers } from './forward-peers.ts'
 import { newForwarderStats } from './forwarder-stats.ts'
 import { FlushRounds } from './flush-rounds.ts'
-import { ForwardReceiver, type ReceiverComponents } from './forward-receiver.ts'
+import { ForwardReceiver } from './forward-receiver.ts'
 import { HeldForwards } from './held-forwards.ts'
 import { ACCEPT_BOUNDS, LatencyHistogram } from '../../core/latency-histogram.ts'
 import { LaggingPeers } from './lagging-peers.ts'
@@ -46,16 +43,6 @@ import { PublisherNames } from './publisher-names.ts'
 import type { UndeliveredListener } from '../index/shared-groups.ts'
 import type { TracePoint } from '../trace/trace-point.ts'
 import { TracedAcceptance } from '../trace/traced-publication.ts'
-
-export interface ForwarderComponents extends ReceiverComponents {
-  readonly transport: PeerTransport
-  readonly relay?: ControlRelay
-  readonly journal: Pick<SessionJournal, 'appended' | 'committed' | 'onCommitted'>
-  readonly outboxJournal: OutboxJournal
-  readonly logger: Logger
-  /** Seeds the hashes of topic filters. */
-  readonly secret: number
-}
 
 export class PeerForwarder implements Forwarder {
   readonly stats = newForwarderStats()
@@ -91,32 +78,25 @@ export class PeerForwarder implements Forwarder {
     this.backlogs = new PeerBacklogs(transport, components.secret)
     this.demand = new DemandQueries(components)
     this.receiver = new ForwardReceiver(components)
-    this.peers = new ForwardPeers(
-      { ...components, stats: this.stats, latency: this.acceptLatency },
-      options,
-      {
-        onRefilled: peer => {
-          this.#sendWaiting(peer)
-          this.flushes.answer(peer)
-          peer.updateFull()
-        },
-        onRoom: () => {
-          for (const listener of this.#writableListeners) listener()
-        },
-        onTakenBack: (nodeId, undelivered) => this.#redispatch(nodeId, undelivered, false),
-        onForgotten: () => this.flushes.changed(),
-        onRemoved: nodeId => this.receiver.remove(nodeId),
+    const context = { ...components, stats: this.stats, latency: this.acceptLatency }
+    this.peers = new ForwardPeers(context, options, {
+      onRefilled: peer => {
+        this.#sendWaiting(peer)
+        this.flushes.answer(peer)
+        peer.updateFull()
       },
-    )
+      onRoom: () => {
+        for (const listener of this.#writableListeners) listener()
+      },
+      onTakenBack: (nodeId, undelivered) => this.#redispatch(nodeId, undelivered, false),
+      onForgotten: () => this.flushes.changed(),
+      onRemoved: nodeId => this.receiver.remove(nodeId),
+    })
     this.#byId = this.peers.byId
-    this.#lagging = new LaggingPeers({ ...components, stats: this.stats }, options.acceptTimeoutMs, peer =>
-      this.peers.makeDurable(peer),
-    )
+    this.#lagging = new LaggingPeers(context, options.acceptTimeoutMs, peer => this.peers.makeDurable(peer))
     this.flushes = new FlushRounds(components, this.#byId)
-    this.#pendingForwards = new PendingForwards(
-      { ...components, receiver: this.receiver, stats: this.stats },
-      this.#byId,
-      peer => this.#added(peer, undefined),
+    this.#pendingForwards = new PendingForwards({ ...context, receiver: this.receiver }, this.#byId, peer =>
+      this.#added(peer, undefined),
     )
     transport.onFrame('forward', (from, frame) => this.#onFrame(from, frame))
     components.relay?.onFrame('forward', (from, frame) => this.#onRelayed(from, frame))

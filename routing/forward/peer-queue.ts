@@ -10,17 +10,14 @@
 import type { ClientId } from '../../core/ids.ts'
 import { errorMessage } from '../../core/errors.ts'
 import { limits } from '../../core/limits.ts'
-import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import type { OutboxRecord } from '../../core/ports/storage/outbox-journal.ts'
 import type { Acceptance } from '../../core/ports/routing.ts'
-import type { Timeline } from '../../core/timeline.ts'
 import { isQueueOffer } from '../local-router.ts'
 import { isForGroup, qosOf, withExpiry, withoutTarget } from '../wire/forward-codec.ts'
-import type { ForwarderStats } from './forwarder-stats.ts'
 import { CountingAcceptance } from '../../core/counting-acceptance.ts'
-import type { LatencyHistogram } from '../../core/latency-histogram.ts'
 import type { Outbox } from './outbox.ts'
 import { OutgoingForwards, type OutgoingForward } from './outgoing-forwards.ts'
+import type { ForwardContext } from './forward-context.ts'
 
 export interface OutboxLimits {
   /** A peer that takes longer than this to accept a publication is lagging, and its queue moves to the outbox. */
@@ -30,12 +27,8 @@ export interface OutboxLimits {
   readonly outboxBytesMax: number
 }
 
-export interface PeerQueueComponents extends ClockAndLogger {
-  readonly timeline: Pick<Timeline, 'now'>
+interface PeerQueueComponents extends ForwardContext {
   readonly limits: OutboxLimits
-  readonly stats: Pick<ForwarderStats, 'stored' | 'outboxDropped' | 'outboxExpired'>
-  /** Time from queueing to acceptance, for publications that did not use an outbox. */
-  readonly latency: LatencyHistogram
   /** Called when `needsCommits` may have become true. */
   readonly onSpooling: () => void
 }

@@ -9,17 +9,14 @@
 import { errorMessage } from '../../core/errors.ts'
 import type { ClientId, NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
-import type { Logger } from '../../core/ports/logger.ts'
 import type { Acceptance, PendingForward } from '../../core/ports/routing.ts'
 import { decodePublish, idOf, stampPublish } from '../wire/forward-codec.ts'
 import type { ForwardPeer } from './forward-peer.ts'
 import type { ForwardReceiver } from './forward-receiver.ts'
-import type { ForwarderStats } from './forwarder-stats.ts'
+import type { ForwardContext } from './forward-context.ts'
 
-interface PendingForwardsComponents {
+interface PendingForwardsComponents extends ForwardContext {
   readonly receiver: Pick<ForwardReceiver, 'takePendingForward'>
-  readonly stats: Pick<ForwarderStats, 'pendingForwardsAdopted' | 'pendingForwardsSkipped' | 'rejected'>
-  readonly logger: Logger
 }
 
 export class PendingForwards {
