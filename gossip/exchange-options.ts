@@ -1,8 +1,10 @@
+import type { TopicHasher } from '../core/interest-hash.ts'
 import type { ClockAndLogger } from '../core/ports/base-ports.ts'
 import type { Gossip } from '../core/ports/gossip.ts'
 import type { InterestRecords } from '../core/ports/interest-records.ts'
 import type { PeerAddress, PeerTransport } from '../core/ports/peer-transport.ts'
 import type { LocalIndex, RemoteIndex } from '../core/ports/routing.ts'
+import type { InterestStats } from './interest-stats.ts'
 import type { OfflineInterestStore } from './offline-interest-records.ts'
 
 export interface InterestExchangeComponents extends ClockAndLogger {
@@ -22,6 +24,13 @@ export interface InterestExchangeComponents extends ClockAndLogger {
   readonly remote: Pick<RemoteIndex, 'node' | 'clear'>
   /** Called when the remote index has the peer's changes up to `sequence`, which may be well before they are acknowledged. */
   readonly onApplied?: (peer: PeerAddress, sequence: number) => void
+}
+
+/** The dependencies that the parts of an `InterestExchange` share. */
+export interface ExchangeContext extends Omit<InterestExchangeComponents, 'remote'> {
+  readonly index: InterestExchangeComponents['remote']
+  readonly hasher: TopicHasher
+  readonly stats: InterestStats
 }
 
 export interface InterestExchangeOptions {

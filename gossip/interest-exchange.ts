@@ -15,7 +15,11 @@ import { decodeDelta, type InterestDelta } from './wire/delta-codec.ts'
 import { DeltaBacklog } from './deltas/delta-backlog.ts'
 import { DeltaSender } from './deltas/delta-spreader.ts'
 import { DigestTimer } from './digest-timer.ts'
-import type { InterestExchangeComponents, InterestExchangeOptions } from './exchange-options.ts'
+import type {
+  ExchangeContext,
+  InterestExchangeComponents,
+  InterestExchangeOptions,
+} from './exchange-options.ts'
 import { OfflineInterest } from './offline-interest.ts'
 import { InterestFeeds } from './feeds/interest-feeds.ts'
 import { FeedForecast } from './feeds/feed-forecast.ts'
@@ -53,9 +57,8 @@ export class InterestExchange implements InterestListener, RouteBarrier {
    * link goes down.
    */
   mayConfirm: (nodeId: NodeId, confirm: () => void, added: AddedInterest) => boolean = () => true
-  readonly #components: InterestExchangeComponents
+  readonly #context: ExchangeContext
   readonly #options: InterestExchangeOptions
-  readonly #hasher: TopicHasher
   readonly #local: LocalInterest
   readonly #spreader: DeltaSender
   readonly #sender: RepairSender
@@ -76,21 +79,23 @@ export class InterestExchange implements InterestListener, RouteBarrier {
 
   constructor(components: InterestExchangeComponents, options: InterestExchangeOptions) {
     const { gossip, transport, local, clock } = components
-    this.#components = components
-    this.#options = options
-    this.#hasher = new TopicHasher(options.cluster)
     const { stats } = this
+    const context = {
+      ...components,
+      index: components.remote,
+      hasher: new TopicHasher(options.cluster),
+      stats,
+    }
+    this.#context = context
+    this.#options = options
     this.#tracker = new AppliedTracker(clock, stats, () => this.#spreader.acknowledgementDelayMsMax)
     this.#sender = new RepairSender(transport, clock, stats)
     const isClusterBusy = (): boolean => this.#spreader.isClusterBusy
     const onApplied = ({ nodeId }: PeerAddress, sequence: number): void =>
       this.#onApplied(this.#members.get(nodeId) as MemberInterest, sequence, 'relay')
-    const relay = new MachineRelay(
-      { transport, clock, stats, isClusterBusy, onApplied },
-      options.alwaysRelays,
-    )
+    const relay = new MachineRelay({ ...context, isClusterBusy, onApplied }, options.alwaysRelays)
     this.relay = relay
-    this.#spreader = new DeltaSender({ gossip, transport, relay, clock, stats, members: () => this.#members })
+    this.#spreader = new DeltaSender({ ...context, relay, members: () => this.#members })
     this.#backlog = new DeltaBacklog(transport, stats)
     this.#reports = new AppliedReports(clock, () =>
       this.#spreader.acknowledgementDelayMs(this.#local.batchChanges),
@@ -125,9 +130,8 @@ export class InterestExchange implements InterestListener, RouteBarrier {
       options.verbatimWildcardsPerShapeMax,
     )
     this.feeds = new InterestFeeds({
-      ...components,
+      ...context,
       nodeId: () => this.#self?.nodeId,
-      hasher: this.#hasher,
       local: this.#local,
       take: (nodeId, delta) => {
         this.#tracker.noteActivity()
@@ -136,13 +140,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
       indexed: nodeId => this.#members.get(nodeId)?.remote.state,
       onPaused: () => this.#members.forEach(member => this.#backlog.resend(member)),
     })
-    this.gone = new OfflineInterest({
-      ...components,
-      index: components.remote,
-      hasher: this.#hasher,
-      sender: this.#sender,
-      onHeld: () => this.#wakeDigests(),
-    })
+    this.gone = new OfflineInterest({ ...context, sender: this.#sender, onHeld: () => this.#wakeDigests() })
     gossip.onMessage((message, from) => this.#onGossip(message, from))
     transport.onFrame('interest', (from, frame) => this.#onFrame(from, frame, 'link'))
     relay.onFrame('interest', (from, frame) => this.#onFrame(from, frame, 'relay'))
@@ -307,16 +305,12 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   }
 
   #newMember(peer: PeerAddress, inheritsRoutes: boolean): MemberInterest {
-    const { remote: index, transport, clock, logger } = this.#components
+    const { transport, clock } = this.#context
     const { nodeId, incarnation } = peer
     const remote: RemoteInterest = new RemoteInterest(
       peer,
       {
-        index,
-        hasher: this.#hasher,
-        clock,
-        logger,
-        stats: this.stats,
+        ...this.#context,
         sendPull: pull => transport.send(nodeId, 'interest', encodePull(pull)),
         sendApplied: (sequence, isRelayed) => {
           const { count } = remote.added
@@ -331,7 +325,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
         onKnownChanged: () => this.#changed(),
         onApplied: sequence => {
           this.feeds.onIndexed(nodeId)
-          this.#components.onApplied?.(peer, sequence)
+          this.#context.onApplied?.(peer, sequence)
         },
       },
       inheritsRoutes,
@@ -418,12 +412,12 @@ export class InterestExchange implements InterestListener, RouteBarrier {
 
   #rejected(nodeId: NodeId, what: string): void {
     this.stats.rejected++
-    this.#components.transport.disconnect(nodeId, `peer sent ${what}`)
+    this.#context.transport.disconnect(nodeId, `peer sent ${what}`)
   }
 
   #flooded(nodeId: NodeId, what: string): void {
     this.stats.flooded++
-    this.#components.transport.disconnect(nodeId, `peer exceeded the rate limit for ${what}`)
+    this.#context.transport.disconnect(nodeId, `peer exceeded the rate limit for ${what}`)
   }
 
   #handle(member: MemberInterest, frame: InterestFrame, via: DeltaPath): string | undefined {
@@ -432,7 +426,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     const { remote } = member
     switch (frame.type) {
       case 'digest':
-        member.heardInRegistration = this.#components.registration?.() ?? member.heardInRegistration
+        member.heardInRegistration = this.#context.registration?.() ?? member.heardInRegistration
         return remote.onDigest(frame)
       case 'pull':
         member.pulled()
@@ -483,7 +477,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     const { nodeId } = member.remote.peer
     this.#backlog.resendOverdue(member)
     member.digestSequence = this.#local.sequence
-    this.#components.transport.send(nodeId, 'interest', encodeDigest(this.#local.summary()))
+    this.#context.transport.send(nodeId, 'interest', encodeDigest(this.#local.summary()))
     this.gone.sendDigests(nodeId)
   }
 

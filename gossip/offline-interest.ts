@@ -10,9 +10,7 @@
  * incarnation is not known, the interest of any incarnation is accepted.
  */
 import type { Incarnation, NodeId } from '../core/ids.ts'
-import type { TopicHasher } from '../core/interest-hash.ts'
-import type { RemoteIndex } from '../core/ports/routing.ts'
-import type { InterestExchangeComponents } from './exchange-options.ts'
+import type { ExchangeContext } from './exchange-options.ts'
 import { OfflineInterestRecords } from './offline-interest-records.ts'
 import { decodeRepairFrame, encodeAbout, encodeDigest, encodePull } from './wire/interest-frame-codec.ts'
 import type { InterestPull, InterestSummary, RepairFrame } from './wire/interest-frame-codec.ts'
@@ -28,12 +26,7 @@ const TRANSFER_TIMEOUT_MS = 5_000
 /** Frames of a stored interest that are encoded or applied before yielding to the event loop. */
 const FRAMES_PER_TURN = 4
 
-export interface OfflineInterestComponents extends Pick<
-  InterestExchangeComponents,
-  'transport' | 'clock' | 'logger' | 'store' | 'registration'
-> {
-  readonly index: Pick<RemoteIndex, 'node' | 'clear'>
-  readonly hasher: TopicHasher
+export interface OfflineInterestComponents extends ExchangeContext {
   readonly sender: RepairSender
   /** Called when there is another offline node to send digests for. */
   readonly onHeld: () => void
@@ -268,11 +261,12 @@ export class OfflineInterest {
     incarnation: Incarnation,
     sendPull: (pull: InterestPull) => boolean,
   ): RemoteInterest {
-    const { index, hasher, clock, logger } = this.#components
     return new RemoteInterest(
       { nodeId, incarnation },
       {
-        ...{ index, hasher, clock, logger, sendPull, stats: createInterestStats() },
+        ...this.#components,
+        stats: createInterestStats(),
+        sendPull,
         sendApplied: () => true,
         whenToSendApplied: () => undefined,
         onKnownChanged: () => undefined,

@@ -10,12 +10,10 @@
 import { shapeOfSummary } from '../core/filter-shape.ts'
 import { limits } from '../core/limits.ts'
 import { SEGMENT_BITS, SEGMENT_POSITIONS } from '../core/interest-hash.ts'
-import type { TopicHasher } from '../core/interest-hash.ts'
-import type { ClockAndLogger } from '../core/ports/base-ports.ts'
 import type { Timer } from '../core/ports/clock.ts'
 import type { PeerAddress } from '../core/ports/peer-transport.ts'
 import type { RemoteNodeInterest } from '../core/ports/remote-node-interest.ts'
-import type { RemoteIndex, RemoteInterestStatus } from '../core/ports/routing.ts'
+import type { RemoteInterestStatus } from '../core/ports/routing.ts'
 import { filterOfOffline } from '../core/shared-members.ts'
 import { steppedTimeout } from '../core/stepped-timeout.ts'
 import { AddedFilters } from './added-filters.ts'
@@ -24,10 +22,10 @@ import type { InterestDelta } from './wire/delta-codec.ts'
 import type { FeedState } from './feeds/feed-image.ts'
 import { HeldDeltas } from './deltas/held-deltas.ts'
 import type { InterestPull, InterestSummary, RepairBegin, RepairPart } from './wire/interest-frame-codec.ts'
-import type { InterestStats } from './interest-stats.ts'
 import type { Pattern } from './wire/pattern-codec.ts'
 import { checksumChange } from './pattern-table.ts'
 import type { Segment } from './wire/segment-codec.ts'
+import type { ExchangeContext } from './exchange-options.ts'
 
 /** Time to wait for a missing delta before requesting a repair, unless a digest or a buffer overflow triggers one sooner. */
 const GAP_WAIT_MS = 250
@@ -36,10 +34,7 @@ const REPAIR_BACKOFF_DIGESTS_MAX = 64
 
 export type DeltaPath = 'gossip' | 'link' | 'relay'
 
-export interface RemoteInterestComponents extends ClockAndLogger {
-  readonly index: Pick<RemoteIndex, 'node' | 'clear'>
-  readonly hasher: TopicHasher
-  readonly stats: InterestStats
+interface RemoteInterestComponents extends Omit<ExchangeContext, 'onApplied'> {
   /** Requests the differences from the peer. Returns false if the frame cannot be sent. */
   readonly sendPull: (pull: InterestPull) => boolean
   /** Acknowledges the peer's changes up to `sequence`. Returns false if the frame cannot be sent. */

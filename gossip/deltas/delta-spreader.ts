@@ -7,16 +7,13 @@
  */
 import { limits } from '../../core/limits.ts'
 import type { NodeId } from '../../core/ids.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { Gossip } from '../../core/ports/gossip.ts'
-import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { InterestDelta } from '../wire/delta-codec.ts'
 import { encodeStreamedDelta } from '../wire/interest-frame-codec.ts'
-import type { InterestStats } from '../interest-stats.ts'
 import type { MemberInterest } from '../member-interest.ts'
 import { RELAY_RETRY_MS, type MachineRelay } from '../relay/machine-relay.ts'
 import { CongestionDetector } from './congestion-detector.ts'
 import { LateDeltas } from './late-deltas.ts'
+import type { ExchangeContext } from '../exchange-options.ts'
 
 /** Minimum batch interval per peer while the cluster sends too many deltas for gossip. It limits a node's frames per second. */
 const STREAM_MS_PER_PEER = 0.5
@@ -46,12 +43,8 @@ export const RELAYED_CHANGES_PER_SECOND_MAX = 10_000
 /** A larger delta is streamed, which keeps a relay's links below `limits.interestBytesPerSecondMax`. */
 const RELAYED_BYTES_MAX = 8 * 1024
 
-export interface DeltaSpreaderComponents {
-  readonly gossip: Gossip
-  readonly transport: PeerTransport
+interface DeltaSpreaderComponents extends ExchangeContext {
   readonly relay: MachineRelay
-  readonly clock: Clock
-  readonly stats: InterestStats
   readonly members: () => ReadonlyMap<NodeId, MemberInterest>
 }
 

@@ -7,7 +7,6 @@
  * only on a feed that is compared but not read never reaches the remote index.
  */
 import type { NodeId } from '../../core/ids.ts'
-import type { TopicHasher } from '../../core/interest-hash.ts'
 import { oncePerTurn } from '../../core/once-per-turn.ts'
 import type { InterestRecord, InterestRecords } from '../../core/ports/interest-records.ts'
 import type { PeerAddress } from '../../core/ports/peer-transport.ts'
@@ -16,19 +15,15 @@ import type { FeedPlan, FeedProgress, InterestFeedSwitch } from '../../core/port
 import type { InterestDelta } from '../wire/delta-codec.ts'
 import { decodeLog, joinRecords, LOG_PREFIX } from '../wire/feed-codec.ts'
 import { DeltaComparison } from '../deltas/delta-comparison.ts'
-import type { InterestExchangeComponents } from '../exchange-options.ts'
+import type { ExchangeContext } from '../exchange-options.ts'
 import { FeedComparison } from './feed-comparison.ts'
 import type { FeedState } from './feed-image.ts'
 import { FeedWriter } from './feed-writer.ts'
 import type { LocalInterest } from '../local-interest.ts'
 
-export interface InterestFeedsComponents extends Pick<
-  InterestExchangeComponents,
-  'records' | 'clock' | 'logger'
-> {
+interface InterestFeedsComponents extends Omit<ExchangeContext, 'local'> {
   /** This node's id; undefined before its incarnation starts. */
   readonly nodeId: () => NodeId | undefined
-  readonly hasher: TopicHasher
   readonly local: Pick<LocalInterest, 'repairFor' | 'checksums'>
   /** Called for each delta in a member's records while `FeedPlan.reads` includes `etcd`. */
   readonly take: (nodeId: NodeId, delta: InterestDelta) => void

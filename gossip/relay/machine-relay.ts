@@ -1,12 +1,11 @@
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
-import type { Clock } from '../../core/ports/clock.ts'
 import type { ControlRelay, RelayedChannel } from '../../core/ports/control-relay.ts'
-import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
-import type { InterestStats } from '../interest-stats.ts'
+import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import type { Envelope, RelayedRecord } from '../wire/envelope-codec.ts'
 import { RelayOutput } from './relay-output.ts'
 import { RelayRoutes, type RelayMember } from './relay-routes.ts'
+import type { ExchangeContext } from '../exchange-options.ts'
 
 /** A relay collects records for this long, by destination. A write to a sibling costs half as much as one to another machine. */
 export const RELAY_INTERVAL_MS = { machines: 20, siblings: 10 }
@@ -18,10 +17,7 @@ export function usesRelay(machines: number, workers: number): boolean {
   return machines > 1 && workers >= 1.5 && Math.round(machines * workers) >= limits.relayMembersMin
 }
 
-interface RelayComponents {
-  readonly transport: PeerTransport
-  readonly clock: Clock
-  readonly stats: InterestStats
+interface RelayComponents extends Pick<ExchangeContext, 'transport' | 'clock' | 'stats'> {
   /** True while the cluster sends too many deltas for gossip. */
   readonly isClusterBusy: () => boolean
   /** Receives a linked peer's call of `acknowledge`, unless a hop has turned it into an `applied` frame. */
