@@ -15,27 +15,20 @@ import { queueNameOf } from '../../../core/queues/queue-names.ts'
 import type { ClaimAnswer, ClaimRequest } from '../../../core/ports/session-ownership.ts'
 import { ConnackEncoder, refuseConnect, type ConnectClaims, type ConnectRequest } from './connect-request.ts'
 import type { ConnectionServices } from './connection-services.ts'
-import type { PendingEstablishment, PendingEstablishments } from './pending-establishments.ts'
+import type { PendingEstablishment } from './pending-establishments.ts'
 import type { SessionArrivals } from '../migration/session-arrivals.ts'
-import type { DeferredVerification } from '../session/deferred-verification.ts'
 import type { HeldSessions } from '../session/held-sessions.ts'
 import { makeSession } from '../queue-port.ts'
-import type { OrphanedMessages } from '../session/orphaned-messages.ts'
 import type { Wills } from '../wills/wills.ts'
 import type { Session } from '../session/session.ts'
 import { SessionRights } from '../session/session-rights.ts'
 import { AutoSubscriptions, sendPendingRetained } from '../subscribing/auto-subscribe.ts'
+import type { SessionComponents } from '../session/session-components.ts'
 
 /** How often a CONNECT checks whether the previous connection's `PublishGate` still delays it. */
 const TAKEOVER_POLL_MS = 10
 
-interface EstablisherComponents {
-  readonly orphans: Pick<OrphanedMessages, 'takeDenied'>
-  readonly claims: ConnectClaims
-  readonly pending: PendingEstablishments
-  readonly verification: Pick<DeferredVerification, 'verify'>
-  readonly held: HeldSessions
-  readonly wills: Wills
+interface EstablisherComponents extends SessionComponents {
   readonly arrivals: Pick<SessionArrivals, 'isStaged' | 'activate'>
 }
 

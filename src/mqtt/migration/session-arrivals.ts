@@ -17,30 +17,20 @@ import type {
 } from '../../../core/ports/storage/session-journal.ts'
 import type { ArrivingSessions } from '../../../core/ports/session-ownership.ts'
 import type { ConnectionServices } from '../connection/connection-services.ts'
-import type { CommitWaiters } from '../session/commit-waiters.ts'
-import type { HeldSessions } from '../session/held-sessions.ts'
-import type { OrphanedMessages } from '../session/orphaned-messages.ts'
 import { makeSession } from '../queue-port.ts'
 import type { Session } from '../session/session.ts'
-import type { ArrivalWaits } from './arrival-waits.ts'
 import { IngressGaps } from './ingress-gaps.ts'
 import { StagedSession } from './staged-session.ts'
 import { closeFinishedTails } from './tail-marks.ts'
 import { TailMerger } from './tail-merger.ts'
-
-export interface ArrivalComponents {
-  readonly held: HeldSessions
-  readonly orphans: OrphanedMessages
-  readonly waits: ArrivalWaits
-  readonly commits: CommitWaiters
-}
+import type { SessionComponents } from '../session/session-components.ts'
 
 export class SessionArrivals implements ArrivingSessions {
   readonly #services: ConnectionServices
-  readonly #components: ArrivalComponents
+  readonly #components: SessionComponents
   readonly #staged = new Map<ClientId, StagedSession>()
 
-  constructor(services: ConnectionServices, components: ArrivalComponents) {
+  constructor(services: ConnectionServices, components: SessionComponents) {
     this.#services = services
     this.#components = components
   }

@@ -17,18 +17,15 @@ import type {
   SessionSnapshot,
   TailPage,
 } from '../../../core/ports/session-ownership.ts'
-import type { CommitWaiters } from '../session/commit-waiters.ts'
 import type { QueuedMessage } from '../session/delivery-queue.ts'
 import { DedupWatermarks } from './dedup-watermarks.ts'
 import type { MqttServices } from '../mqtt-services.ts'
-import type { DeferredVerification } from '../session/deferred-verification.ts'
-import type { HeldSessions } from '../session/held-sessions.ts'
-import type { Wills } from '../wills/wills.ts'
 import type { SessionArrivals } from './session-arrivals.ts'
 import { deliveryKey, idKey } from './delivery-ids.ts'
 import { endOfGap } from './tail-marks.ts'
 import type { Session } from '../session/session.ts'
 import { willRecord } from '../wills/will.ts'
+import type { SessionComponents } from '../session/session-components.ts'
 
 /**
  * Maximum wait for all nodes to route to the session here: long enough for two routing digests, at their default interval, to repair a lost
@@ -36,12 +33,8 @@ import { willRecord } from '../wills/will.ts'
  */
 const ROUTED_MS = 2000
 
-interface DepartureComponents {
-  readonly verification: Pick<DeferredVerification, 'verify'>
-  readonly held: HeldSessions
-  readonly wills: Pick<Wills, 'report' | 'expedite'>
+interface DepartureComponents extends SessionComponents {
   readonly arrivals: Pick<SessionArrivals, 'isStaged'>
-  readonly commits: CommitWaiters
 }
 
 type DepartureServices = Pick<

@@ -10,17 +10,16 @@ import { limits } from '../../../core/limits.ts'
 import type { Member } from '../../../core/ports/membership.ts'
 import type { QueuedRecord, StagedOrigin, TailMark } from '../../../core/ports/storage/session-journal.ts'
 import type { ArrivingTails, TailAnswer, TailFrame } from '../../../core/ports/session-ownership.ts'
-import type { ConnectClaims } from '../connection/connect-request.ts'
 import type { SessionEstablisher } from '../connection/session-establisher.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { Session } from '../session/session.ts'
 import { releaseHeld } from './arrival-waits.ts'
-import type { ArrivalComponents, SessionArrivals } from './session-arrivals.ts'
+import type { SessionArrivals } from './session-arrivals.ts'
 import { isAwaited, withoutWaits, markOf } from './tail-marks.ts'
 import { type MergerServices, TailMerger } from './tail-merger.ts'
+import type { SessionComponents } from '../session/session-components.ts'
 
-interface TailComponents extends ArrivalComponents {
-  readonly claims: Pick<ConnectClaims, 'has'>
+interface TailComponents extends SessionComponents {
   readonly arrivals: SessionArrivals
   readonly establisher: SessionEstablisher
 }

@@ -9,18 +9,15 @@ import type { PublishIngress } from '../publish-ingress.ts'
 import { sources } from '../publish-origin.ts'
 import { reason } from '../reason-codes.ts'
 import { sendPendingRetained } from '../subscribing/auto-subscribe.ts'
-import type { HeldSessions } from './held-sessions.ts'
 import type { Session } from './session.ts'
-import type { Wills } from '../wills/wills.ts'
 import { PublishThrottle } from '../connection/publish-throttle.ts'
+import type { SessionComponents } from './session-components.ts'
 
 type Services = Pick<MqttServices, 'clock' | 'queues' | 'access'> & {
   readonly ingress: Pick<PublishIngress, 'targetOf'>
 }
 
-interface Components {
-  readonly held: HeldSessions
-  readonly wills: Wills
+interface Components extends SessionComponents {
   readonly connections: ReadonlySet<ClientConnection>
   /** Passes the shared-subscription messages that the session may no longer read to other members of their groups. */
   redistributeDenied(session: Session): void

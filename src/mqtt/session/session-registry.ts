@@ -81,16 +81,14 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     const held = (this.held = new HeldSessions(shared, wills, orphans, pending))
     const verification = (this.verification = new DeferredVerification(shared, held))
     const waits = (this.#waits = new ArrivalWaits(shared, commits))
-    const arrivals = (this.arrivals = new SessionArrivals(services, { held, orphans, waits, commits }))
-    this.departures = new SessionDepartures(services, { held, wills, arrivals, commits, verification })
-    const connecting = { claims, pending, held, wills, arrivals, orphans, verification }
-    const establisher = (this.establisher = new SessionEstablisher(services, connecting))
-    const following = { claims, held, orphans, arrivals, establisher, waits, commits }
-    this.tails = new SessionTails(services, following)
+    const components = { claims, pending, commits, wills, orphans, held, verification, waits }
+    const arrivals = (this.arrivals = new SessionArrivals(services, components))
+    this.departures = new SessionDepartures(services, { ...components, arrivals })
+    this.establisher = new SessionEstablisher(services, { ...components, arrivals })
+    this.tails = new SessionTails(services, { ...components, arrivals, establisher: this.establisher })
     this.#watch = new ConnectionWatch(shared, this.#connections, SWEEP_INTERVAL_MS)
     this.#reauthorization = new Reauthorization(shared, {
-      held,
-      wills,
+      ...components,
       connections: this.#connections,
       redistributeDenied: session => this.#redistributeDenied(session),
     })
