@@ -15,7 +15,7 @@ import type { PeerForwarder } from '../forward/peer-forwarder.ts'
 import type { MeshRouter } from '../mesh-router.ts'
 import { BatchSender } from './batch-sender.ts'
 import type { ClockSync } from './clock-sync.ts'
-import { RetainedChannel } from './retained-channel.ts'
+import { receiveRetainedFrames } from './retained-channel.ts'
 import type { RetainedPlacement } from './retained-placement.ts'
 import { RetainedSync, type SyncComponents } from './retained-sync.ts'
 import { SharedIndex, type SharingComponents, type SharingOptions } from './sharing/shared-index.ts'
@@ -46,7 +46,7 @@ export class RetainedReplication {
   readonly batches: BatchSender
   readonly sync: RetainedSync
   readonly sharedIndex: SharedIndex
-  readonly channel: RetainedChannel
+  readonly channelStats: { readonly rejected: number }
   readonly #replica: ReplicationComponents['replica']
   readonly #digestIntervalMs: number
 
@@ -67,7 +67,7 @@ export class RetainedReplication {
       { ...components, interestedIn, batches: this.batches, sync: this.sync, flushes: forwarder.flushes },
       options,
     )
-    this.channel = new RetainedChannel(transport, this)
+    this.channelStats = receiveRetainedFrames(transport, this)
 
     this.clockSync.onStep(() => replica.clockConfirmed())
     placement.serve(replica, this.sharedIndex)

@@ -7,7 +7,7 @@ const { counter, counters, gauge } = metricBuilders('retained_')
 /** Metrics of retained messages, payload fetches and anti-entropy. */
 export function retainedMetrics({
   mqtt: { retained, stats: clients },
-  retainedReplication: { placement, batches, sync, sharedIndex, channel },
+  retainedReplication: { placement, batches, sync, sharedIndex, channelStats },
 }: Pick<MqttParts, 'mqtt' | 'retainedReplication'>): Metric[] {
   const { stats } = placement.fetches
   const fetches = (outcome: 'found' | 'missing'): Metric =>
@@ -86,6 +86,6 @@ export function retainedMetrics({
       ],
       repaired: ['repaired', 'Retained messages updated on this node by a comparison with another node.'],
     }),
-    counter('rejected', 'Malformed frames about retained messages.', () => channel.stats.rejected),
+    counter('rejected', 'Malformed frames about retained messages.', () => channelStats.rejected),
   ]
 }

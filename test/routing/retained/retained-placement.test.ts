@@ -354,7 +354,7 @@ describe('payloads of large retained messages', () => {
       await until({ advance }, 'a link', () => liar.transport.isUp(victim.nodeId))
       liar.transport.send(victim.nodeId, 'retained', encodeRetainedFrame(frame))
       await advance(5)
-      assert.equal(victim.channel.stats.rejected, i + 1)
+      assert.equal(victim.channelStats.rejected, i + 1)
       assert(!liar.transport.isUp(victim.nodeId))
     }
     assert.equal(victim.messages.entryCount, 0)

@@ -1,5 +1,5 @@
 import { BatchSender } from '../../../routing/retained/batch-sender.ts'
-import { RetainedChannel } from '../../../routing/retained/retained-channel.ts'
+import { receiveRetainedFrames } from '../../../routing/retained/retained-channel.ts'
 import { RetainedPlacement } from '../../../routing/retained/retained-placement.ts'
 import { TopicTreeRetainedIndex } from '../../../routing/retained/retained-index.ts'
 import { RetainedSync } from '../../../routing/retained/retained-sync.ts'
@@ -33,7 +33,7 @@ export class RetainedNode {
   readonly messages: RetainedMessages
   readonly placement: RetainedPlacement
   readonly sync: RetainedSync
-  readonly channel: RetainedChannel
+  readonly channelStats: { readonly rejected: number }
   readonly room = { ...unlimitedCapacity }
   readonly stats = { retainedRefused: 0, retainedFromFuture: 0 }
   readonly warnings: { readonly message: string; readonly fields: LogFields | undefined }[] = []
@@ -102,7 +102,7 @@ export class RetainedNode {
       { digestIntervalMs: DIGEST_MS },
     )
     const unused = { sharedIndex: { handle: () => false }, clockSync: { handle: () => undefined } }
-    this.channel = new RetainedChannel(transport, { ...parts, ...unused, batches, sync: this.sync })
+    this.channelStats = receiveRetainedFrames(transport, { ...parts, ...unused, batches, sync: this.sync })
     transport.start(nodeId, incarnation)
     this.sync.start()
     this.placement.start()
