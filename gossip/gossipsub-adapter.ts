@@ -1,5 +1,4 @@
-import { gossipsub, StrictSign } from '@libp2p/gossipsub'
-import type { GossipSub, GossipSubComponents } from '@libp2p/gossipsub'
+import { gossipsub, StrictSign, type GossipSub, type GossipSubComponents } from '@libp2p/gossipsub'
 import { createTopicScoreParams } from '@libp2p/gossipsub/score'
 import { limits } from '../core/limits.ts'
 import type { Gossip, GossipListener } from '../core/ports/gossip.ts'

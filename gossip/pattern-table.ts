@@ -1,5 +1,4 @@
-import type { TopicHasher } from '../core/interest-hash.ts'
-import { patternChecksum } from '../core/interest-hash.ts'
+import { patternChecksum, type TopicHasher } from '../core/interest-hash.ts'
 import { patternBytes, type Pattern } from './wire/pattern-codec.ts'
 
 /** One node's announced patterns (see `Pattern`), with their additive checksum. */

@@ -8,8 +8,7 @@
 import { bitmapChecksum, HASH_POSITIONS, positionChecksum, positionsOf } from '../../core/interest-hash.ts'
 import { SEGMENT_BITS, SEGMENT_WORDS, type TopicHasher } from '../../core/interest-hash.ts'
 import type { InterestRecord } from '../../core/ports/interest-records.ts'
-import { applyExactChanges } from '../wire/delta-codec.ts'
-import type { InterestDelta } from '../wire/delta-codec.ts'
+import { applyExactChanges, type InterestDelta } from '../wire/delta-codec.ts'
 import {
   BASE_NAME,
   decodeBase,
@@ -20,8 +19,7 @@ import {
   segmentName,
 } from '../wire/feed-codec.ts'
 import type { FeedBase } from '../wire/feed-codec.ts'
-import { decodeInterestFrame } from '../wire/interest-frame-codec.ts'
-import type { InterestSummary } from '../wire/interest-frame-codec.ts'
+import { decodeInterestFrame, type InterestSummary } from '../wire/interest-frame-codec.ts'
 import { PatternTable } from '../pattern-table.ts'
 
 /** Counts and checksums of a node's interest at one sequence number. */

@@ -26,8 +26,7 @@ import {
   segmentName,
   splitValue,
 } from '../wire/feed-codec.ts'
-import { encodePatterns, encodeSegments } from '../wire/interest-frame-codec.ts'
-import type { InterestPull } from '../wire/interest-frame-codec.ts'
+import { encodePatterns, encodeSegments, type InterestPull } from '../wire/interest-frame-codec.ts'
 import type { LocalInterest } from '../local-interest.ts'
 import type { Pattern } from '../wire/pattern-codec.ts'
 import type { Segment } from '../wire/segment-codec.ts'

@@ -3,8 +3,7 @@ import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { RemoteNodeInterest } from '../../core/ports/remote-node-interest.ts'
 import { ByteReader } from '../../core/byte-reader.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
-import { decodePatterns, encodePattern, patternBytes } from './pattern-codec.ts'
-import type { Pattern } from './pattern-codec.ts'
+import { decodePatterns, encodePattern, patternBytes, type Pattern } from './pattern-codec.ts'
 
 /** Changes whenever anything in WIRE.md changes incompatibly. */
 export const INTEREST_WIRE_VERSION = 2

@@ -2,10 +2,8 @@ import { limits } from '../../core/limits.ts'
 import type { InterestRecord } from '../../core/ports/interest-records.ts'
 import { ByteReader, malformed } from '../../core/byte-reader.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
-import { decodeDelta } from './delta-codec.ts'
-import type { InterestDelta } from './delta-codec.ts'
-import { decodeInterestFrame, encodeDigest } from './interest-frame-codec.ts'
-import type { InterestSummary } from './interest-frame-codec.ts'
+import { decodeDelta, type InterestDelta } from './delta-codec.ts'
+import { decodeInterestFrame, encodeDigest, type InterestSummary } from './interest-frame-codec.ts'
 
 /** Name of the value that describes the snapshot of an incarnation's interest (WIRE.md, "Records"). */
 export const BASE_NAME = 'base'

@@ -3,11 +3,9 @@ import { BLOOM_BITS_MAX, BLOOM_BITS_MIN, SEGMENT_BITS, SEGMENT_POSITIONS } from 
 import { encode, struct, uint8, uint32, uint64, words, type ValueOf } from '../../core/byte-layout.ts'
 import { ByteReader, malformed } from '../../core/byte-reader.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
-import { decodeDelta, INTEREST_WIRE_VERSION } from './delta-codec.ts'
-import type { InterestDelta } from './delta-codec.ts'
+import { decodeDelta, INTEREST_WIRE_VERSION, type InterestDelta } from './delta-codec.ts'
 import { readRelayedRecord, type RelayedRecord } from './envelope-codec.ts'
-import { decodePatterns, encodePattern } from './pattern-codec.ts'
-import type { Pattern } from './pattern-codec.ts'
+import { decodePatterns, encodePattern, type Pattern } from './pattern-codec.ts'
 import { decodeSegments, encodeSegment, SEGMENTS_MAX, type Segment } from './segment-codec.ts'
 
 /** Target size of a repair frame. A patterns frame may exceed it by up to one pattern. */

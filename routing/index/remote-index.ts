@@ -14,10 +14,8 @@ import type { RemoteNodeInterest } from '../../core/ports/remote-node-interest.t
 import type { RemoteGroup, RemoteIndex } from '../../core/ports/routing.ts'
 import { hasWildcard } from '../../core/topic.ts'
 import type { BloomTable } from './bloom-table.ts'
-import { RemoteNode } from './remote-node.ts'
-import type { AnswerStamps } from './remote-node.ts'
-import { RemotePatterns } from './remote-patterns.ts'
-import type { RemotePattern } from './remote-patterns.ts'
+import { RemoteNode, type AnswerStamps } from './remote-node.ts'
+import { RemotePatterns, type RemotePattern } from './remote-patterns.ts'
 
 const NOWHERE: readonly NodeId[] = []
 const NO_NODES: readonly RemoteNode[] = []

@@ -1,7 +1,6 @@
 import type { TLSSocket } from 'node:tls'
 import type { MessageStream } from '@libp2p/interface'
-import { AbstractStream, AbstractStreamMuxer } from '@libp2p/utils'
-import type { AbstractStreamInit } from '@libp2p/utils'
+import { AbstractStream, AbstractStreamMuxer, type AbstractStreamInit } from '@libp2p/utils'
 import { directInput } from '../system/socket-internals.ts'
 
 export const MUXER_PROTOCOL = '/grapevine/streams/1'

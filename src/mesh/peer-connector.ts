@@ -10,8 +10,7 @@ import type { ChannelStream } from './channel-stream.ts'
 import { encodeHello, optionalChannel, LINK_WIRE_VERSION, peerChannels, toHex } from './hello-codec.ts'
 import type { Hello } from './hello-codec.ts'
 import type { MeshStats } from '../../core/mesh-stats.ts'
-import { PeerLink } from './peer-link.ts'
-import type { PeerLinkListener } from './peer-link.ts'
+import { PeerLink, type PeerLinkListener } from './peer-link.ts'
 import type { PeerRoute } from './peer-route.ts'
 
 /** Time allowed for a dial, and then again for the link's handshake. Linking twenty nodes in one process takes about half of it. */

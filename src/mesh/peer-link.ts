@@ -1,7 +1,6 @@
 import type { PeerAddress, PeerChannel } from '../../core/ports/peer-transport.ts'
 import type { ChannelStream } from './channel-stream.ts'
-import { encodeReady, decodeHello, isReady, peerChannels } from './hello-codec.ts'
-import type { Hello } from './hello-codec.ts'
+import { encodeReady, decodeHello, isReady, peerChannels, type Hello } from './hello-codec.ts'
 
 export interface PeerLinkListener {
   onUp(link: PeerLink): void

@@ -4,8 +4,7 @@
  * Each node listens on a socket named after its id in a shared directory. Both ends must prove that they know the
  * shared secret before any other frame is accepted (WIRE.md).
  */
-import { connect, createServer } from 'node:net'
-import type { Server, Socket } from 'node:net'
+import { connect, createServer, type Server, type Socket } from 'node:net'
 import { once } from 'node:events'
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/ids.ts'

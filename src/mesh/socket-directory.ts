@@ -1,5 +1,4 @@
-import { mkdir, open, rm } from 'node:fs/promises'
-import type { FileHandle } from 'node:fs/promises'
+import { mkdir, open, rm, type FileHandle } from 'node:fs/promises'
 import { join } from 'node:path'
 
 /** Maximum length of a Unix socket path on Linux. Longer paths are truncated or rejected. */
