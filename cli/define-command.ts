@@ -13,6 +13,9 @@ export function defineCommand<Arguments>(command: Command<Arguments>): CommandMo
 
 export type ArgumentsOf<Module> = Module extends CommandModule<object, infer Arguments> ? Arguments : never
 
+/** The arguments that a function which adds options declares. */
+export type OptionsOf<Builder> = Builder extends (...args: never[]) => Argv<infer Options> ? Options : never
+
 /** yargs settings: values are not converted to numbers, and a repeated flag takes its last value. */
 export const PARSER_CONFIGURATION = {
   'dot-notation': false,

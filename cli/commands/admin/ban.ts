@@ -2,20 +2,14 @@ import type { Argv } from 'yargs'
 import { parseQuantity } from '../../../src/config/quantity.ts'
 import type { BanTarget } from '../../../core/ports/operator/bans.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
-import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
+import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { UsageError } from '../../errors.ts'
 import { duration } from '../../../core/time-text.ts'
 import { printableName, table } from '../../views/table.ts'
-import { defineCommand, TEXT, toggle } from '../../define-command.ts'
+import { defineCommand, TEXT, toggle, type OptionsOf } from '../../define-command.ts'
 import { printResult } from '../../io.ts'
 import { banOps } from '../../../src/schemas/admin/bans.ts'
 import { sessionOps } from '../../../src/schemas/admin/sessions.ts'
-
-interface KickArguments extends AdminArguments {
-  readonly client?: string | undefined
-  readonly user?: string | undefined
-  readonly address?: string | undefined
-}
 
 export const kickCommand = defineCommand({
   command: 'kick [client]',
@@ -67,7 +61,7 @@ export const banCommand = defineCommand({
   },
 })
 
-function addTarget(yargs: Argv): Argv<KickArguments> {
+function addTarget(yargs: Argv) {
   return addAdminOptions(yargs)
     .positional('client', { type: 'string', describe: 'a client id' })
     .option('user', { ...TEXT, describe: 'all clients of that user' })
@@ -77,14 +71,11 @@ function addTarget(yargs: Argv): Argv<KickArguments> {
     })
 }
 
-function targetOf({ client, user, address }: KickArguments): BanTarget | undefined {
-  const targets = (
-    [
-      ['client', client],
-      ['user', user],
-      ['address', address],
-    ] as const
-  ).flatMap(([by, value]) => (value === undefined ? [] : [{ by, value }]))
+function targetOf(argv: OptionsOf<typeof addTarget>): BanTarget | undefined {
+  const targets = (['client', 'user', 'address'] as const).flatMap(by => {
+    const value = argv[by]
+    return value === undefined ? [] : [{ by, value }]
+  })
   if (targets.length > 1) throw new UsageError('a client id, --user and --address are mutually exclusive')
   return targets[0]
 }

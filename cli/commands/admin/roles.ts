@@ -1,11 +1,11 @@
 import { parse } from 'yaml'
-import type { CommandModule } from 'yargs'
+import type { Argv, CommandModule } from 'yargs'
 import { decodeText } from '../../../core/decode-text.ts'
 import { errorMessage } from '../../../core/errors.ts'
 import { KEY_FILE_BYTES_MAX, readLimitedFile } from '../../../src/auth/auth-file.ts'
 import { roleRecordFault } from '../../../src/auth/directory/record-faults.ts'
 import { addAdminOptions, type AdminArguments } from '../../admin/admin-options.ts'
-import { LIST, TEXT, withLists } from '../../define-command.ts'
+import { LIST, TEXT, withLists, type OptionsOf } from '../../define-command.ts'
 import { addRecordCommands, withName } from '../../directory/record-commands.ts'
 import { recordName, writeRecord } from '../../directory/record-requests.ts'
 import { UsageError } from '../../errors.ts'
@@ -17,10 +17,7 @@ import { recordOps } from '../../../src/schemas/admin/directory.ts'
 /** Denials come first, because the first matching rule decides. */
 const RULE_FLAGS = ['deny-publish', 'deny-subscribe', 'allow-publish', 'allow-subscribe'] as const
 
-interface SetArguments extends AdminArguments, Record<(typeof RULE_FLAGS)[number], string[] | undefined> {
-  readonly name: string
-  readonly file: string | undefined
-}
+type SetArguments = OptionsOf<typeof addRuleOptions>
 
 export const rolesCommand: CommandModule<object, AdminArguments> = {
   command: 'roles',
@@ -29,26 +26,23 @@ export const rolesCommand: CommandModule<object, AdminArguments> = {
     addRecordCommands(addAdminOptions(yargs), 'roles', renderRoles, renderRole).command(
       'set <name>',
       'Create a role, or replace its rules',
-      options =>
-        withLists(withName(options), RULE_FLAGS)
-          .option('allow-publish', {
-            ...LIST,
-            describe: 'topic filter; may contain ${username} and ${clientid}',
-          })
-          .option('allow-subscribe', {
-            ...LIST,
-            describe: 'topic filter whose messages the role may receive',
-          })
-          .option('deny-publish', { ...LIST, describe: 'topic filter; overrides every allow rule' })
-          .option('deny-subscribe', { ...LIST, describe: 'topic filter; overrides every allow rule' })
-          .option('file', {
-            ...TEXT,
-            conflicts: RULE_FLAGS,
-            describe: 'JSON or YAML file with a list of ACL rules',
-          }),
-      argv => setRole(argv),
+      addRuleOptions,
+      setRole,
     ),
   handler: () => undefined,
+}
+
+function addRuleOptions(yargs: Argv<AdminArguments>) {
+  return withLists(withName(yargs), RULE_FLAGS)
+    .option('allow-publish', { ...LIST, describe: 'topic filter; may contain ${username} and ${clientid}' })
+    .option('allow-subscribe', { ...LIST, describe: 'topic filter whose messages the role may receive' })
+    .option('deny-publish', { ...LIST, describe: 'topic filter; overrides every allow rule' })
+    .option('deny-subscribe', { ...LIST, describe: 'topic filter; overrides every allow rule' })
+    .option('file', {
+      ...TEXT,
+      conflicts: RULE_FLAGS,
+      describe: 'JSON or YAML file with a list of ACL rules',
+    })
 }
 
 async function setRole(argv: SetArguments): Promise<void> {

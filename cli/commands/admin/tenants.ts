@@ -1,7 +1,8 @@
-import type { CommandModule } from 'yargs'
+import type { Argv, CommandModule } from 'yargs'
 import type { TenantQuotas } from '../../../core/ports/tenants.ts'
 import { directoryOps, recordOps, type TenantView } from '../../../src/schemas/admin/directory.ts'
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
+import type { OptionsOf } from '../../define-command.ts'
 import { addRecordCommands, withName } from '../../directory/record-commands.ts'
 import { fetchRecords, recordName, writeRecord } from '../../directory/record-requests.ts'
 import { UsageError } from '../../errors.ts'
@@ -9,12 +10,6 @@ import { printResult } from '../../io.ts'
 import { printableName, table } from '../../views/table.ts'
 
 type NamedArguments = AdminArguments & { readonly name: string }
-
-interface TokenArguments extends NamedArguments {
-  readonly tenant: string
-  readonly viewer: boolean | undefined
-  readonly delete: boolean | undefined
-}
 
 const COLUMNS = ['TENANT', 'STATE', 'SESSIONS', 'RETAINED', 'USERS MAX', 'PUBLISHES/S', 'TOKENS']
 
@@ -46,12 +41,8 @@ export const tenantsCommand: CommandModule<object, AdminArguments> = {
       .command(
         'token <tenant> <name>',
         'Create or replace an admin token that is limited to a tenant, and print it once',
-        options =>
-          withName(options)
-            .positional('tenant', { type: 'string', demandOption: true })
-            .option('viewer', { type: 'boolean', describe: 'make the token read-only' })
-            .option('delete', { type: 'boolean', conflicts: 'viewer', describe: 'revoke the token' }),
-        argv => writeToken(argv),
+        addTokenOptions,
+        writeToken,
       ),
   handler: () => undefined,
 }
@@ -69,7 +60,14 @@ async function setTenant(argv: NamedArguments, body: TenantQuotas): Promise<void
   printResult(argv, written, () => `set tenant ${printableName(argv.name)}`)
 }
 
-async function writeToken(argv: TokenArguments): Promise<void> {
+function addTokenOptions(yargs: Argv<AdminArguments>) {
+  return withName(yargs)
+    .positional('tenant', { type: 'string', demandOption: true })
+    .option('viewer', { type: 'boolean', describe: 'make the token read-only' })
+    .option('delete', { type: 'boolean', conflicts: 'viewer', describe: 'revoke the token' })
+}
+
+async function writeToken(argv: OptionsOf<typeof addTokenOptions>): Promise<void> {
   const input = { tenant: recordName('tenants', argv.tenant), name: argv.name }
   const role = argv.viewer === true ? 'viewer' : 'operator'
   const { name, token } = await (argv.delete === true

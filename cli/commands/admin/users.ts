@@ -1,7 +1,7 @@
 import type { Argv, CommandModule } from 'yargs'
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
 import { addImportOptions, exportUsers, importUsers } from '../../directory/import-export.ts'
-import { LIST, withLists } from '../../define-command.ts'
+import { LIST, withLists, type OptionsOf } from '../../define-command.ts'
 import { addRecordCommands, withName } from '../../directory/record-commands.ts'
 import { recordName, writeRecord } from '../../directory/record-requests.ts'
 import { say, UsageError } from '../../errors.ts'
@@ -11,16 +11,7 @@ import { renderUser, renderUsers } from '../../views/directory-view.ts'
 import { printableName } from '../../views/table.ts'
 import { directoryOps, recordOps } from '../../../src/schemas/admin/directory.ts'
 
-interface UserArguments extends AdminArguments {
-  readonly name: string
-  readonly role: string[] | undefined
-  readonly 'client-id': string[] | undefined
-  readonly superuser: boolean | undefined
-  readonly password: boolean | undefined
-  readonly generate: boolean | undefined
-  readonly disable: boolean | undefined
-  readonly enable?: boolean | undefined
-}
+type UserArguments = OptionsOf<typeof addUserOptions> & { readonly enable?: boolean | undefined }
 
 export const usersCommand: CommandModule<object, AdminArguments> = {
   command: 'users',
@@ -61,7 +52,7 @@ export const usersCommand: CommandModule<object, AdminArguments> = {
   handler: () => undefined,
 }
 
-function addUserOptions(yargs: Argv<AdminArguments>, password: string): Argv<UserArguments> {
+function addUserOptions(yargs: Argv<AdminArguments>, password: string) {
   return withLists(withName(yargs), ['role', 'client-id'])
     .option('role', { ...LIST, describe: "a role of the user; repeat it for several, or give '' for none" })
     .option('client-id', {
