@@ -1,17 +1,23 @@
 import type { DirectoryView, RoleView, UserView } from '../../src/schemas/admin/directory.ts'
-import { indentedTable, printableName, table } from './table.ts'
+import { indentedTable, itemDetails, itemTable, printableName, table, type Columns } from './table.ts'
 
-const USER_COLUMNS = ['USER', 'STATE', 'PASSWORD', 'SUPERUSER', 'ROLES', 'CLIENT IDS']
+const USER_COLUMNS: Columns<UserView> = {
+  USER: ({ name }) => printableName(name),
+  STATE: ({ disabled }) => (disabled ? 'disabled' : 'enabled'),
+  PASSWORD: ({ hasPassword }) => (hasPassword ? 'set' : 'none'),
+  SUPERUSER: ({ superuser }) => (superuser ? 'yes' : 'no'),
+  ROLES: ({ roles }) => roles.join(', ') || '-',
+  'CLIENT IDS': ({ clientIds }) => clientIds.join(', ') || 'any',
+}
 
 export function renderUsers(users: readonly UserView[]): string {
   if (users.length === 0) return 'no users; create one with grapevine users add'
-  return table([USER_COLUMNS, ...users.map(userRow)]).join('\n')
+  return itemTable(users, USER_COLUMNS).join('\n')
 }
 
 export function renderUser(user: UserView): string {
-  const cells = userRow(user)
-  const rows = USER_COLUMNS.map((column, index) => [column.toLowerCase(), cells[index] ?? ''])
-  return [...table([...rows, ['revision', String(user.revision)]]), ...aclLines(user.acl)].join('\n')
+  const details = itemDetails(user, { ...USER_COLUMNS, REVISION: ({ revision }) => revision })
+  return [...details, ...aclLines(user.acl)].join('\n')
 }
 
 export function renderRoles(roles: readonly RoleView[]): string {
@@ -22,17 +28,6 @@ export function renderRoles(roles: readonly RoleView[]): string {
 
 export function renderRole({ name, revision, acl }: RoleView): string {
   return [`role ${printableName(name)}, revision ${revision}`, ...aclLines(acl)].join('\n')
-}
-
-function userRow({ name, disabled, hasPassword, superuser, roles, clientIds }: UserView): string[] {
-  return [
-    printableName(name),
-    disabled ? 'disabled' : 'enabled',
-    hasPassword ? 'set' : 'none',
-    superuser ? 'yes' : 'no',
-    roles.join(', ') || '-',
-    clientIds.join(', ') || 'any',
-  ]
 }
 
 function aclLines(acl: RoleView['acl']): string[] {

@@ -3,23 +3,23 @@ import { counted } from '../../core/plural.ts'
 import type { DryRun, ResultingMessage } from '../../core/ports/rules.ts'
 import type { RulesView } from '../../src/schemas/admin/rules.ts'
 import { dateTime } from '../../core/time-text.ts'
-import { printable, printableName, table } from './table.ts'
+import { itemTable, printable, printableName, table } from './table.ts'
 
-const HEADER = ['RULE', 'ACTION', 'FILTERS', 'MATCHED', 'APPLIED', 'ERRORS', 'LAST ERROR']
+type RuleView = RulesView['rules'][number]
 
 export function renderRules(view: RulesView): string {
   if (view.rules.length === 0)
     return `${renderRevision(view)}\ncreate rules with grapevine rules apply --file FILE`
-  const rows = view.rules.map(({ name, action, filters, matched, applied, errors, lastError }) => [
-    name,
-    action,
-    filters.map(printableName).join(', '),
-    String(matched),
-    String(applied),
-    String(errors),
-    lastError?.text ?? '',
-  ])
-  return [...table([HEADER, ...rows]), '', renderRevision(view)].join('\n')
+  const lines = itemTable(view.rules, {
+    RULE: ({ name }) => name,
+    ACTION: ({ action }) => action,
+    FILTERS: ({ filters }) => filters.map(printableName).join(', '),
+    MATCHED: ({ matched }) => matched,
+    APPLIED: ({ applied }) => applied,
+    ERRORS: ({ errors }) => errors,
+    'LAST ERROR': ({ lastError }) => lastError?.text ?? '',
+  })
+  return [...lines, '', renderRevision(view)].join('\n')
 }
 
 export function renderRevision({
@@ -41,13 +41,7 @@ export function renderRevision({
   ].join('\n')
 }
 
-export function renderRule({
-  definition,
-  matched,
-  applied,
-  errors,
-  lastError,
-}: RulesView['rules'][number]): string {
+export function renderRule({ definition, matched, applied, errors, lastError }: RuleView): string {
   const lines = [stringify(definition), `matched ${matched}, applied ${applied}, errors ${errors}`]
   if (lastError !== null) lines.push(`last error at ${dateTime(lastError.atMs)}: ${lastError.text}`)
   return lines.join('\n')

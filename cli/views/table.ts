@@ -22,6 +22,15 @@ export function itemTable<Item>(items: readonly Item[], columns: Columns<Item>):
   return table([headings, ...items.map(item => cells.map(cell => String(cell(item))))])
 }
 
+/** Shows one item, with a row for each column: the heading in lower case, and the cell. */
+export function itemDetails<Item>(item: Item, columns: Columns<Item>): string[] {
+  return table(
+    Object.entries(columns).flatMap(([heading, cell]) =>
+      cell ? [[heading.toLowerCase(), String(cell(item))]] : [],
+    ),
+  )
+}
+
 /** Like `table`, indented by two spaces. */
 export function indentedTable(rows: readonly (readonly string[])[]): string[] {
   return table(rows.map(([first = '', ...rest]) => [`  ${first}`, ...rest]))

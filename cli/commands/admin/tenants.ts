@@ -7,11 +7,19 @@ import { addRecordCommands, withName } from '../../directory/record-commands.ts'
 import { fetchRecords, recordName, writeRecord } from '../../directory/record-requests.ts'
 import { UsageError } from '../../errors.ts'
 import { printResult } from '../../io.ts'
-import { printableName, table } from '../../views/table.ts'
+import { itemDetails, itemTable, printableName, type Columns } from '../../views/table.ts'
 
 type NamedArguments = AdminArguments & { readonly name: string }
 
-const COLUMNS = ['TENANT', 'STATE', 'SESSIONS', 'RETAINED', 'USERS MAX', 'PUBLISHES/S', 'TOKENS']
+const COLUMNS: Columns<TenantView> = {
+  TENANT: ({ name }) => name,
+  STATE: ({ deleting }) => (deleting ? 'deleting' : 'active'),
+  SESSIONS: ({ sessions, sessionsMax }) => usage(sessions, sessionsMax),
+  RETAINED: ({ retained, retainedMax }) => usage(retained, retainedMax),
+  'USERS MAX': ({ usersMax }) => usersMax || '-',
+  'PUBLISHES/S': ({ publishesPerSecond }) => publishesPerSecond || '-',
+  TOKENS: ({ tokens }) => tokens.map(({ name, role }) => `${name} (${role})`).join(', ') || '-',
+}
 
 const quota = (what: string) =>
   ({ type: 'number', requiresArg: true, describe: `${what}; 0 removes the quota` }) as const
@@ -78,22 +86,13 @@ async function writeToken(argv: OptionsOf<typeof addTokenOptions>): Promise<void
 
 function renderTenants(tenants: readonly TenantView[]): string {
   if (tenants.length === 0) return 'no tenants; create one with grapevine tenants set'
-  return table([COLUMNS, ...tenants.map(rowOf)]).join('\n')
+  return itemTable(tenants, COLUMNS).join('\n')
 }
 
 function renderTenant(tenant: TenantView): string {
-  return table(rowOf(tenant).map((cell, index) => [COLUMNS[index]?.toLowerCase() ?? '', cell])).join('\n')
+  return itemDetails(tenant, COLUMNS).join('\n')
 }
 
-function rowOf(tenant: TenantView): string[] {
-  const usage = (count: number, max: number): string => (max === 0 ? `${count}` : `${count} of ${max}`)
-  return [
-    tenant.name,
-    tenant.deleting ? 'deleting' : 'active',
-    usage(tenant.sessions, tenant.sessionsMax),
-    usage(tenant.retained, tenant.retainedMax),
-    String(tenant.usersMax || '-'),
-    String(tenant.publishesPerSecond || '-'),
-    tenant.tokens.map(({ name, role }) => `${name} (${role})`).join(', ') || '-',
-  ]
+function usage(count: number, max: number): string {
+  return max === 0 ? `${count}` : `${count} of ${max}`
 }
