@@ -41,6 +41,7 @@ const isOff = (value: Value): boolean => value === false
 const LOGGING = 'Grapevine logs to standard error; see log.level and log.format'
 const STORAGE = 'Grapevine always persists to node.dataDir and does not read Mosquitto’s database'
 const TUNING = 'Grapevine has no such setting'
+const PEM_ONLY = 'Grapevine reads private keys from PEM files only'
 
 /** The rule for each directive, except `plugin_opt_*` and `auth_opt_*`, which parse-conf.ts matches by prefix. */
 export const DIRECTIVES: ReadonlyMap<string, Rule> = new Map([
@@ -144,15 +145,6 @@ export const DIRECTIVES: ReadonlyMap<string, Rule> = new Map([
   ...restricting(text, 'tls_version', 'Grapevine accepts both TLS 1.2 and TLS 1.3', value =>
     /^tlsv1(\.[12])?$/.test(String(value)),
   ),
-  ...restricting(
-    text,
-    'tls_engine tls_engine_kpass_sha1',
-    'Grapevine reads private keys from PEM files only',
-  ),
-  ...restricting(
-    text,
-    'tls_keyform',
-    'Grapevine reads private keys from PEM files only',
-    value => value === 'pem',
-  ),
+  ...restricting(text, 'tls_engine tls_engine_kpass_sha1', PEM_ONLY),
+  ...restricting(text, 'tls_keyform', PEM_ONLY, value => value === 'pem'),
 ])
