@@ -183,7 +183,7 @@ describe('The findings of a broker', () => {
       mode,
       members: Array.from({ length: memberCount }, () => ({})),
       refusedMembers: [],
-      peerLeases: { needsFence: false },
+      peerLeases: { unfenced: { needsFence: false } },
     }
     return brokerFindings(ports as never, coordinator as never).map(({ kind }) => kind)
   }
