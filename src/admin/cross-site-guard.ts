@@ -21,7 +21,7 @@ export function crossSiteFault(
     origin !== undefined || headers['sec-fetch-site'] !== undefined || BROWSER_ENGINE.test(agent)
   if (isBrowser && !hasToken && !LOOPBACK.test(host))
     return `without a token, browsers must use localhost, not ${host}; set admin.token to use other names`
-  if (isMutating && origin !== undefined && hostOf(origin) !== host.toLowerCase())
+  if (isMutating && origin !== undefined && URL.parse(origin)?.host !== host.toLowerCase())
     return 'cross-origin requests may not change anything; use the dashboard, or send no Origin header'
   return undefined
 }
@@ -31,8 +31,4 @@ export function isFromAnotherOrigin(headers: IncomingHttpHeaders, method: string
   const { 'sec-fetch-site': site, 'sec-fetch-dest': destination } = headers
   const isLink = method === 'GET' && destination === 'document'
   return (site === 'cross-site' || site === 'same-site') && !isLink
-}
-
-function hostOf(origin: string): string | undefined {
-  return URL.canParse(origin) ? new URL(origin).host : undefined
 }

@@ -2,6 +2,7 @@ import type { ModeRefusal, SubscriptionMode } from '../../../core/ports/subscrip
 import { modeOps, totalLoad } from '../../schemas/admin/mode.ts'
 import type { AdminApi, ClusterRequest, NodePorts } from '../admin-api.ts'
 import { refuse } from '../admin-error.ts'
+import { failedNodes } from '../cluster-listing.ts'
 import { estimateSwitch, type SwitchEstimate } from '../mode-estimate.ts'
 
 const ADVICE = {
@@ -16,9 +17,7 @@ const ADVICE = {
 
 export function addModeRoutes(api: AdminApi, { source, control }: NodePorts): void {
   async function estimateOf(to: SubscriptionMode, { ask }: ClusterRequest): Promise<SwitchEstimate> {
-    const { members, gone = [] } = source.clusterStatus()
-    const failingOver = members.filter(({ standIn }) => standIn !== undefined)
-    const down = [...new Set([...gone, ...failingOver].map(({ nodeId }) => nodeId))]
+    const down = [...new Set(failedNodes(source.clusterStatus()))]
     const [{ views, silent, outdated }, check] = await Promise.all([
       ask(modeOps.load, {}),
       control.checkMode(to),
