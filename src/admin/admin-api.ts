@@ -1,6 +1,17 @@
 /** Serves the operations that src/schemas/admin declares. */
 import type { Readable } from 'node:stream'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import type { ConnectorControl } from '../../core/ports/connectors.ts'
+import type { ManagedEtcdStatus } from '../../core/ports/managed-etcd.ts'
+import type { BanControl } from '../../core/ports/operator/bans.ts'
+import type { ClientHistorySource } from '../../core/ports/operator/client-history.ts'
+import type { MessageControl } from '../../core/ports/operator/message-control.ts'
+import type { Rebalancing } from '../../core/ports/operator/rebalancing.ts'
+import type { TopicSampling } from '../../core/ports/operator/topic-samples.ts'
+import type { UserControl } from '../../core/ports/operator/users.ts'
+import type { QueueControl } from '../../core/ports/queues.ts'
+import type { RuleControl } from '../../core/ports/rules.ts'
+import type { TraceControl } from '../../core/ports/tracing.ts'
 import type { NodeControl } from '../schemas/admin/node-control.ts'
 import type { NodeStatusSource } from '../schemas/admin/node-status.ts'
 import {
@@ -26,11 +37,22 @@ declare module 'fastify' {
   }
 }
 
-/** The ports that most groups of routes use. A group extends this with those of its own feature. */
+/** The parts of a node that the routes query and control. */
 export interface NodePorts {
   readonly source: NodeStatusSource
   readonly control: NodeControl
   readonly routing: RoutingControl
+  readonly rebalancing: Rebalancing
+  readonly bans: BanControl
+  readonly stories: ClientHistorySource
+  readonly messages: MessageControl
+  readonly topics: TopicSampling
+  readonly tracing: TraceControl
+  readonly queues: QueueControl
+  readonly connectors: ConnectorControl
+  readonly rules?: RuleControl | undefined
+  readonly users?: UserControl
+  readonly etcdStatus?: () => Promise<ManagedEtcdStatus>
 }
 
 interface MemberRequest {

@@ -14,6 +14,8 @@ export class AdminError extends Error {
   }
 }
 
+export type Refusal = Readonly<Parameters<typeof refuse>>
+
 /** Ends the request with the HTTP status that error-codes.ts documents for `code`. */
 export function refuse(code: AdminErrorCode, message: string): never {
   throw new AdminError(code, message, adminErrorCodes[code][0])

@@ -17,7 +17,7 @@ import { addStatusRoutes } from './routes/status-routes.ts'
 import { addTopicRoutes } from './routes/topic-routes.ts'
 import { addTraceRoutes } from './routes/trace-routes.ts'
 
-/** Each function serves a group of operations, and declares the ports that it needs. */
+/** Each function serves a group of operations, and declares any ports that it needs besides `NodePorts`. */
 export const ROUTES = [
   addStatusRoutes,
   addHealthRoutes,

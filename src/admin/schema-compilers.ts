@@ -35,10 +35,7 @@ const buildSerializer: SerializerCompiler.SerializerFactory = (schemas, options)
   }
 }
 
-export const compilersFactory: {
-  readonly buildValidator: AjvCompiler.BuildCompilerFromPool
-  readonly buildSerializer: SerializerCompiler.SerializerFactory
-} = { buildValidator, buildSerializer }
+export const compilersFactory = { buildValidator, buildSerializer }
 
 function withJsonSchema<Route>(route: Route): Route {
   return { ...route, schema: (route as { schema: LazySchema }).schema.json }

@@ -1,10 +1,9 @@
-import type { BanControl } from '../../../core/ports/operator/bans.ts'
 import { banOps } from '../../schemas/admin/bans.ts'
-import type { AdminApi } from '../admin-api.ts'
+import type { AdminApi, NodePorts } from '../admin-api.ts'
 import { refuse } from '../admin-error.ts'
 import { normalized, validTarget } from './client-address.ts'
 
-export function addBanRoutes(api: AdminApi, { bans }: { readonly bans: BanControl }): void {
+export function addBanRoutes(api: AdminApi, { bans }: NodePorts): void {
   api.serve(banOps, {
     async kick(input) {
       const target = validTarget(input)

@@ -1,7 +1,5 @@
 /** The members of the cluster, and moving clients between members. */
-import type { ManagedEtcdStatus } from '../../../core/ports/managed-etcd.ts'
 import type { LeaderCensus } from '../../../core/ports/operator/node-control.ts'
-import type { Rebalancing } from '../../../core/ports/operator/rebalancing.ts'
 import { clusterOps } from '../../schemas/admin/cluster.ts'
 import { drainOps } from '../../schemas/admin/drain.ts'
 import { rebalanceOps } from '../../schemas/admin/rebalance.ts'
@@ -21,12 +19,10 @@ const FORGET_REFUSALS = {
   unknown: 'the cluster does not know that node, and this node stores nothing for it; check the node id',
 } as const
 
-interface Ports extends NodePorts {
-  readonly rebalancing: Rebalancing
-  readonly etcdStatus?: () => Promise<ManagedEtcdStatus>
-}
-
-export function addClusterRoutes(api: AdminApi, { source, control, rebalancing, etcdStatus }: Ports): void {
+export function addClusterRoutes(
+  api: AdminApi,
+  { source, control, rebalancing, etcdStatus }: NodePorts,
+): void {
   api.serve(clusterOps, {
     nodes() {
       const { cluster, members, gone } = source.clusterStatus()

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import type { ConnectorControl, ConnectorStatus } from '../../../core/ports/connectors.ts'
+import type { ConnectorStatus } from '../../../core/ports/connectors.ts'
 import type { ConnectorDefinition, QueueControl, QueueDeclaration } from '../../../core/ports/queues.ts'
 import { isDelay } from '../../../core/queues/delay-queue.ts'
 import { partsOf } from '../../../core/queues/queue-partitions.ts'
@@ -16,7 +16,7 @@ import {
   type ConnectorView,
 } from '../../schemas/admin/connectors.ts'
 import type { Fields } from '../../schemas/admin/operation.ts'
-import type { AdminApi } from '../admin-api.ts'
+import type { AdminApi, NodePorts } from '../admin-api.ts'
 import { checkTopic, refuse, refuseIssues } from '../admin-error.ts'
 import type { AskMembers } from '../ask-members.ts'
 import {
@@ -41,11 +41,6 @@ const REFUSALS = {
   full: 'QUEUES_MAX',
 } as const
 
-interface Ports {
-  readonly queues: QueueControl
-  readonly connectors: ConnectorControl
-}
-
 /** Returns the state of every connector, collected from all nodes. */
 export async function surveyConnectors(queues: QueueControl, ask: AskMembers): Promise<ConnectorView[]> {
   if (!queues.declared().some(isConnector)) return []
@@ -56,7 +51,7 @@ export async function surveyConnectors(queues: QueueControl, ask: AskMembers): P
     .map(declaration => connectorViewOf(declaration, partitions))
 }
 
-export function addConnectorRoutes(api: AdminApi, { queues, connectors }: Ports): void {
+export function addConnectorRoutes(api: AdminApi, { queues, connectors }: NodePorts): void {
   const declared = (): ConnectorDeclaration[] => queues.declared().filter(isConnector)
   const find = (name: string): ConnectorDeclaration | undefined => declared().find(one => one.name === name)
   const viewOf = async (name: string, ask: AskMembers) =>
@@ -184,14 +179,12 @@ function connectorViewOf(
   const ages = partitions.flatMap(({ oldestMs }) => oldestMs ?? [])
   const errors = partitions.flatMap(({ lastError }) => lastError ?? []).sort((a, b) => b.atMs - a.atMs)
   return {
-    ...{
-      name,
-      id,
-      definition: { ...connector },
-      revision,
-      ...totals(partitions, ...CONNECTOR_COUNTERS),
-      partitions,
-    },
+    name,
+    id,
+    definition: { ...connector },
+    revision,
+    ...totals(partitions, ...CONNECTOR_COUNTERS),
+    partitions,
     state: connectorViewSchema.shape.state.options.find(state => states.includes(state)) ?? 'unavailable',
     oldestMs: ages.length === 0 ? null : Math.max(...ages),
     lastError: errors[0] ?? null,

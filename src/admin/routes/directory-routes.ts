@@ -4,7 +4,7 @@ import { DirectoryRefusal, type StoredRecord } from '../../../core/ports/directo
 import type { RecordEditor, Written } from '../../../core/ports/operator/record-editor.ts'
 import type { DirectoryNotice, NameReference, UserControl } from '../../../core/ports/operator/users.ts'
 import { directoryOps, recordOps, type EditableKind, type PageQuery } from '../../schemas/admin/directory.ts'
-import type { AdminApi, Handler } from '../admin-api.ts'
+import type { AdminApi, Handler, NodePorts } from '../admin-api.ts'
 import { refuse } from '../admin-error.ts'
 import type { AskMembers } from '../ask-members.ts'
 import type { Caller } from '../callers.ts'
@@ -30,10 +30,7 @@ const REFUSALS = {
 
 type RecordView<Kind extends EditableKind> = (record: StoredRecord<Kind>, name: string) => object
 
-export function addDirectoryRoutes(
-  api: AdminApi,
-  { users: control }: { readonly users?: UserControl },
-): void {
+export function addDirectoryRoutes(api: AdminApi, { users: control }: NodePorts): void {
   if (control === undefined) return
   const { editor, census } = control.tenants
   // The broker serves these paths to members. Only the requests of HTTP clients arrive here.

@@ -1,4 +1,3 @@
-import type { ManagedEtcdStatus } from '../../../core/ports/managed-etcd.ts'
 import type { QueueControl } from '../../../core/ports/queues.ts'
 import { unconsumedQueues } from '../../../core/queues/unconsumed.ts'
 import { clusterWarnings } from '../../health/cluster-warnings.ts'
@@ -10,12 +9,7 @@ import { redactedView } from './connector-redaction.ts'
 import { surveyConnectors } from './connector-routes.ts'
 import { ownReport, type StatusPorts } from './status-routes.ts'
 
-interface Ports extends StatusPorts {
-  readonly queues: QueueControl
-  readonly etcdStatus?: () => Promise<ManagedEtcdStatus>
-}
-
-export function addHealthRoutes(api: AdminApi, ports: Ports): void {
+export function addHealthRoutes(api: AdminApi, ports: StatusPorts): void {
   api.serve(healthOps, {
     here: () => ownReport(ports),
     async show(_, { ask }) {

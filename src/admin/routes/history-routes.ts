@@ -1,18 +1,15 @@
 import { limits } from '../../../core/limits.ts'
 import { printable } from '../../../core/logging/printable.ts'
-import type { ClientHistoryEvent, ClientHistorySource } from '../../../core/ports/operator/client-history.ts'
+import type { ClientHistoryEvent } from '../../../core/ports/operator/client-history.ts'
 import {
   historyOps,
   mergeEvents,
   mergeRefusals,
   type ClientHistoryView,
 } from '../../schemas/admin/history.ts'
-import type { AdminApi } from '../admin-api.ts'
+import type { AdminApi, NodePorts } from '../admin-api.ts'
 
-export function addHistoryRoutes(
-  api: AdminApi,
-  { stories }: { readonly stories: ClientHistorySource },
-): void {
+export function addHistoryRoutes(api: AdminApi, { stories }: NodePorts): void {
   api.serve(historyOps, {
     here({ clientId }) {
       const { nodeId } = api

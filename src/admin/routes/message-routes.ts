@@ -1,19 +1,13 @@
 import { isUtf8 } from 'node:buffer'
 import type { FastifyReply } from 'fastify'
-import type { MessageControl, PublishOutcome } from '../../../core/ports/operator/message-control.ts'
+import type { PublishOutcome } from '../../../core/ports/operator/message-control.ts'
 import { messageOps } from '../../schemas/admin/messages.ts'
 import type { AdminApi, NodePorts } from '../admin-api.ts'
-import { checkTopic, refuse } from '../admin-error.ts'
+import { checkTopic, refuse, type Refusal } from '../admin-error.ts'
 import { refusePage } from '../cluster-listing.ts'
-import type { AdminErrorCode } from '../error-codes.ts'
 import { deleteRetained } from '../retained-deletion.ts'
 
-const REFUSALS: Readonly<
-  Record<
-    Exclude<PublishOutcome, 'accepted' | 'under-way' | object>,
-    readonly [code: AdminErrorCode, message: string]
-  >
-> = {
+const REFUSALS: Record<Exclude<PublishOutcome, 'accepted' | 'under-way' | object>, Refusal> = {
   'not-serving': [
     'NOT_SERVING',
     'this node is not accepting messages; see /ready for the reason, then retry or use another node',
@@ -33,11 +27,7 @@ const REFUSALS: Readonly<
 
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/
 
-interface Ports extends NodePorts {
-  readonly messages: MessageControl
-}
-
-export function addMessageRoutes(api: AdminApi, { routing, messages }: Ports): void {
+export function addMessageRoutes(api: AdminApi, { routing, messages }: NodePorts): void {
   api.serve(messageOps, {
     async publish({ payload, encoding, ...message }, { reply }) {
       if (encoding === 'base64' && !BASE64.test(payload))

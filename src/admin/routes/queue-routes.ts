@@ -1,5 +1,4 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import type { QueueControl } from '../../../core/ports/queues.ts'
 import { queueOps, queueUpdateSchema, type QueueView } from '../../schemas/admin/queues.ts'
 import { queueSchema } from '../../schemas/queue-schema.ts'
 import type { AdminApi, NodePorts } from '../admin-api.ts'
@@ -39,11 +38,7 @@ const REFUSALS = {
   ],
 } as const
 
-interface Ports extends NodePorts {
-  readonly queues: QueueControl
-}
-
-export function addQueueRoutes(api: AdminApi, { source, queues }: Ports): void {
+export function addQueueRoutes(api: AdminApi, { source, queues }: NodePorts): void {
   const find = (name: string) => queues.declared().find(queue => queue.name === name)
   /** A change to a connector's backlog would contradict its definition or remove unsent messages. */
   const checkChangeable = (name: string): void => {

@@ -1,5 +1,3 @@
-import type { QueueControl } from '../../../core/ports/queues.ts'
-import type { RuleControl } from '../../../core/ports/rules.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { queueBase, queueNameOf, queuePrefix, routedFilters } from '../../../core/queues/queue-names.ts'
 import { isPartitionRoute } from '../../../core/queues/queue-partitions.ts'
@@ -9,12 +7,7 @@ import { routingOps } from '../../schemas/admin/routing.ts'
 import type { AdminApi, NodePorts } from '../admin-api.ts'
 import { checkTopic } from '../admin-error.ts'
 
-interface Ports extends NodePorts {
-  readonly queues: QueueControl
-  readonly rules?: RuleControl | undefined
-}
-
-export function addRoutingRoutes(api: AdminApi, { routing, queues, rules }: Ports): void {
+export function addRoutingRoutes(api: AdminApi, { routing, queues, rules }: NodePorts): void {
   api.serve(routingOps, {
     explain({ topic: published, qos, publisher }) {
       checkTopic('topic', routing.topicFault(published))

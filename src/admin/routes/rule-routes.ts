@@ -1,6 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type {
-  RuleControl,
   RuleCounters,
   RuleDefinition,
   RuleList,
@@ -21,11 +20,7 @@ const REFUSALS = {
   unknown: 'RULE_UNKNOWN',
 } as const
 
-interface Ports extends NodePorts {
-  readonly rules?: RuleControl | undefined
-}
-
-export function addRuleRoutes(api: AdminApi, { routing, rules: control }: Ports): void {
+export function addRuleRoutes(api: AdminApi, { routing, rules: control }: NodePorts): void {
   if (control === undefined) return
   const viewOf = async ({ revision, rules }: RuleList, ask: AskMembers) => {
     const { views, silent, outdated } = await ask(ruleOps.here, {})

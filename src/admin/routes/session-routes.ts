@@ -11,18 +11,17 @@ import {
 } from '../../schemas/admin/sorted-sessions.ts'
 import { subscriptionOps } from '../../schemas/admin/subscriptions.ts'
 import type { AdminApi, ClusterRequest, Handler, NodePorts } from '../admin-api.ts'
-import { checkTopic, refuse } from '../admin-error.ts'
+import { checkTopic, refuse, type Refusal } from '../admin-error.ts'
 import { adminNodes, relayError } from '../ask-members.ts'
 import type { Caller } from '../callers.ts'
 import { clusterPage, failedNodes, refusePage } from '../cluster-listing.ts'
-import type { AdminErrorCode } from '../error-codes.ts'
 import { validTarget } from './client-address.ts'
 import { payloadView } from './payload-view.ts'
 
 /** Maximum length of a topic or filter shown in a session's contents; longer ones are truncated. */
 const TOPIC_LENGTH_MAX = 1024
 
-const REFUSALS: Readonly<Record<RemovalRefusal, readonly [code: AdminErrorCode, message: string]>> = {
+const REFUSALS: Readonly<Record<RemovalRefusal, Refusal>> = {
   'no-session': ['SESSION_UNKNOWN', 'no session has that client id'],
   'no-subscription': ['SUBSCRIPTION_UNKNOWN', 'the session has no subscription with exactly that filter'],
   internal: ['BAD_REQUEST', 'that session belongs to a queue, a connector or the embedding program'],

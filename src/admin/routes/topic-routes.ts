@@ -1,5 +1,5 @@
 import { limits } from '../../../core/limits.ts'
-import type { TopicSamples, TopicSampling } from '../../../core/ports/operator/topic-samples.ts'
+import type { TopicSamples } from '../../../core/ports/operator/topic-samples.ts'
 import { isSharedFilter } from '../../../core/topic.ts'
 import type { RoutingControl } from '../../schemas/admin/routing-control.ts'
 import {
@@ -19,11 +19,7 @@ import { payloadView } from './payload-view.ts'
 /** A response includes at most `limit / TOPICS_PER_RETAINED` stored retained messages, rounded up. */
 const TOPICS_PER_RETAINED = 4
 
-interface Ports extends NodePorts {
-  readonly topics: TopicSampling
-}
-
-export function addTopicRoutes(api: AdminApi, { source, routing, topics }: Ports): void {
+export function addTopicRoutes(api: AdminApi, { source, routing, topics }: NodePorts): void {
   const viewOf = (samples: TopicSamples, query: TopicsQuery, caller: Caller | undefined): TopicsView => ({
     nodeId: api.nodeId,
     topics: samples.topics.map(({ head, bytes, atMs, publisher, ...rest }) => ({

@@ -1,4 +1,3 @@
-import type { TraceControl } from '../../../core/ports/tracing.ts'
 import { traceOps } from '../../schemas/admin/traces.ts'
 import type { AdminApi, NodePorts } from '../admin-api.ts'
 import { refuse } from '../admin-error.ts'
@@ -6,11 +5,7 @@ import { checkUnsharedFilter } from './topic-routes.ts'
 
 const UNKNOWN = ['TRACE_UNKNOWN', 'this node has no such trace; it may have expired'] as const
 
-interface Ports extends NodePorts {
-  readonly tracing: TraceControl
-}
-
-export function addTraceRoutes(api: AdminApi, { routing, tracing }: Ports): void {
+export function addTraceRoutes(api: AdminApi, { routing, tracing }: NodePorts): void {
   api.serve(traceOps, {
     start(trace) {
       checkUnsharedFilter(routing, trace.filter)

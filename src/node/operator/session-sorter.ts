@@ -1,24 +1,22 @@
-import type { ClientId } from '../../../core/ids.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { LocalSession } from '../../../core/ports/operator/node-control.ts'
 import { oneAtATime } from '../../../core/promises.ts'
 import { queueNameOf } from '../../../core/queues/queue-names.ts'
+import type { ClientDirectory } from '../../mqtt/connection/client-directory.ts'
 import type { SortedSessions } from '../../schemas/admin/node-control.ts'
 import { sessionOrder, type SortedSessionsQuery } from '../../schemas/admin/sorted-sessions.ts'
 import { detailsMatcher } from './session-listings.ts'
 
 export const SESSIONS_PER_TURN = 5000
 
-interface SortableSessions {
-  clientIds(): readonly ClientId[]
-  describe(clientId: ClientId): LocalSession | undefined
-}
-
 /**
  * Returns a function that selects a page of sorted sessions with a full scan, so that publishing has no index to maintain. Scans run one
  * at a time, so that concurrent requests do not lengthen an event loop turn.
  */
-export function sessionSorter(source: SortableSessions, clock: Pick<Clock, 'defer'>) {
+export function sessionSorter(
+  source: Pick<ClientDirectory, 'clientIds' | 'describe'>,
+  clock: Pick<Clock, 'defer'>,
+) {
   return oneAtATime(async (query: SortedSessionsQuery): Promise<SortedSessions> => {
     const { prefix, connected, limit, after, afterValue = 0 } = query
     const matches = detailsMatcher(query)
