@@ -3,6 +3,7 @@ import { COMPACTION_INTERVAL_MS, KEPT_HISTORY_MS } from '../../coordination/lead
 import { limits } from '../../core/limits.ts'
 import { configSchema } from '../../src/config/schema.ts'
 import { DELETE_AFTER_MS } from '../../src/node/replication/replica-cleanup.ts'
+import { LEVEL_1_BYTES } from '../../src/storage/compaction/space-reclaimer.ts'
 import { WRITE_BUFFER_BYTES } from '../../src/storage/write-buffer.ts'
 import { SHORT_EXPIRY_SECONDS } from './age-workload.ts'
 
@@ -35,6 +36,8 @@ export interface ShortenedHorizons {
   readonly limits: Readonly<Record<string, number>>
   /** LevelDB compacts only after it has filled this buffer several times. */
   readonly writeBufferBytes: number
+  /** LevelDB keeps deletion markers in level 1 until that level has this size. */
+  readonly level1Bytes: number
 }
 
 /** Returns the horizons of a run, and the values that shorten them. A configurable time lasts at most a quarter of the first third. */
@@ -56,12 +59,10 @@ export function horizonsFor(runMs: number): { horizons: Horizon[]; shortened: Sh
     byDefault: limits[name],
     inRun: Math.ceil(limits[name] / divisor),
   }))
-  const writeBuffer: Horizon = {
-    name: 'write buffer of LevelDB',
-    unit: 'bytes',
-    byDefault: WRITE_BUFFER_BYTES,
-    inRun: WRITE_BUFFER_BYTES / divisor,
-  }
+  const sized = Object.entries({
+    'write buffer of LevelDB': WRITE_BUFFER_BYTES,
+    'level 1 of LevelDB': LEVEL_1_BYTES,
+  }).map(([name, bytes]): Horizon => ({ name, unit: 'bytes', byDefault: bytes, inRun: bytes / divisor }))
   const fixed = Object.entries({
     'history in etcd': KEPT_HISTORY_MS + COMPACTION_INTERVAL_MS,
     'replica of a departed node': DELETE_AFTER_MS,
@@ -70,11 +71,12 @@ export function horizonsFor(runMs: number): { horizons: Horizon[]; shortened: Sh
   const valuesOf = (horizons: readonly Horizon[]) =>
     Object.fromEntries(horizons.map(({ name, inRun }) => [name, inRun]))
   return {
-    horizons: [...configured, ...counted, writeBuffer, ...fixed],
+    horizons: [...configured, ...counted, ...sized, ...fixed],
     shortened: {
       settings: valuesOf(configured),
       limits: valuesOf(counted),
-      writeBufferBytes: writeBuffer.inRun,
+      writeBufferBytes: WRITE_BUFFER_BYTES / divisor,
+      level1Bytes: LEVEL_1_BYTES / divisor,
     },
   }
 }

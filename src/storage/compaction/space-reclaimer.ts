@@ -55,7 +55,7 @@ const MIB = 1024 * 1024
 const STEP_INTERVAL_MS = 2000
 const SLICE_BYTES = 32 * MIB
 /** LevelDB's size of level 1. A compaction of level 0 may rewrite all of it. */
-const LEVEL_1_BYTES = 10 * MIB
+export const LEVEL_1_BYTES = 10 * MIB
 /** If the disk lacks space for all workers to compact at once, they take turns of this length by the wall clock. */
 const TURN_MS = 6000
 const MARGIN_BYTES = 2 * MIB
