@@ -4,7 +4,7 @@ export function* batches<Item>(
   countMax: number,
   bytesMax: number,
   bytesOf: (item: Item) => number = jsonBytes,
-): Generator<Item[]> {
+): Generator<Item[], void> {
   let batch: Item[] = []
   let bytes = 0
   for (const item of items) {
