@@ -18,7 +18,7 @@ describe('OwnedQueues', () => {
         // Rendezvous hashing ranks `b` first for `q`.
         candidates: () => ['a', 'b'],
         canOwn: () => true,
-        sessions: { isServing: true, sessions: new Map(), establisher: { claimUnattended } },
+        sessions: { isServing: true, held: new Map(), establisher: { claimUnattended } },
         services: { ownership: { mayAcknowledge: () => true } },
         ownerOf: () =>
           ++lookups === 1 && failing === 'owner lookup'
@@ -41,7 +41,7 @@ describe('OwnedQueues', () => {
       queues: { isKnown: true, parts },
       candidates: () => ['a', 'b'],
       canOwn: () => true,
-      sessions: { isServing: true, sessions: new Map() },
+      sessions: { isServing: true, held: new Map() },
       services: { ownership: { mayAcknowledge: () => true } },
       ownerOf: () => Promise.resolve(++lookups && 'b'),
     }

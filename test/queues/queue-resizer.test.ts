@@ -30,7 +30,7 @@ describe('a node that joins while a queue is being resized', () => {
       older,
       ordered,
     } as unknown as QueueDeclaration
-    const mqtt = { sessions: { sessions: new Map() }, publications: { publish: () => undefined } }
+    const mqtt = { sessions: { held: new Map() }, publications: { publish: () => undefined } }
     const ports = {
       records: { all: () => [queue].values() } as unknown as QueueRecords,
       mqtt: mqtt as unknown as MqttBroker,
