@@ -2,7 +2,7 @@ import type { Publication } from '../../core/publication.ts'
 import type { PublishTracer } from './publish-tracer.ts'
 import type { TracedPublication } from './traced-publication.ts'
 
-/** Receives each publication published on this node (not forwards or `deliverLocally` messages), before it is routed. Must not throw. */
+/** Receives each publication published on this node (not forwards or local-only messages), before it is routed. Must not throw. */
 type Sampler = (publication: Publication) => void
 
 /**

@@ -36,7 +36,7 @@ export class ClientPublications {
   /** QoS 2 messages between PUBLISH and PUBREL, by packet identifier. */
   readonly #received = new Map<number, Receipt>()
   /**
-   * Closed connections, and `ForwardSettlement`s of a migration, with publishes that some destination has not accepted yet. Also closed
+   * Closed connections, and acceptances of migrated forwards, with publishes that some destination has not accepted yet. Also closed
    * connections with a SUBSCRIBE that is still waiting for its barrier.
    */
   readonly #unsettled = new Set<object>()
@@ -77,7 +77,7 @@ export class ClientPublications {
     return true
   }
 
-  /** Tracks a closed connection or a `ForwardSettlement` until `settled` is called for it. */
+  /** Tracks a closed connection or the acceptance of migrated forwards until `settled` is called for it. */
   awaitSettlement(connection: object): void {
     this.#unsettled.add(connection)
   }
