@@ -299,7 +299,7 @@ describe('A subscriber’s last retained write', () => {
     })
 
     /** Only the replica's host gets the first writer's message before node-0 is lost. The second writer then overwrites it. */
-    async function failOver(): Promise<void> {
+    async function failOver(beforeRetransmission = async (): Promise<void> => {}): Promise<void> {
       world.conditions.block('node-0', other)
       first.publish('light', 2, { retain: true })
       await world.clock.advance(100)
@@ -308,6 +308,7 @@ describe('A subscriber’s last retained write', () => {
       world.node('node-0').crash('killed by the test')
       second.publish('light', 1, { retain: true })
       await world.clock.advance(15_000)
+      await beforeRetransmission()
       first.connect(host)
       await world.clock.advance(15_000)
     }
@@ -333,5 +334,19 @@ describe('A subscriber’s last retained write', () => {
         await failOver()
         assert.deepEqual(world.receivedBy('watcher').slice(-2), ['second-1', 'first-1'])
       })
+
+    it('is that write although the session of a subscriber that had received it is migrating', async () => {
+      await world.subscribe('blocker', other, 'light')
+      const watcher = await world.subscribe('watcher', host, 'light')
+      await failOver(async () => {
+        const session = world.node(host).broker!.mqtt.sessions.held.get('watcher') ?? assert.fail()
+        watcher.dropConnection(false)
+        watcher.connect(other)
+        while (session.departure === undefined) await world.clock.advance(0.1)
+        world.conditions.block(host, other)
+        world.clock.schedule(500, () => world.conditions.unblock(host, other))
+      })
+      assert.deepEqual(world.receivedBy('watcher').slice(-2), ['second-1', 'first-1'])
+    })
   })
 })

@@ -131,9 +131,13 @@ export abstract class SessionDelivery extends SessionSending {
     else this.#skipDuplicate(publication, match)
   }
 
-  #skipDuplicate(publication: Publication, { group, qos }: LocalMatch): void {
-    if (publication.isStoredAgain === true && group === undefined && this.isClient)
-      this.services.repeats.skipped(this, publication as RetainedEntry, qos)
+  #skipDuplicate(publication: Publication, match: LocalMatch): void {
+    if (publication.isStoredAgain !== true || match.group !== undefined || !this.isClient) return
+    const { repeats } = this.services
+    const write = publication as RetainedEntry
+    if (this.departure === undefined) repeats.skipped(this, write, match.qos)
+    // The new owner may never see this write, so the repeat goes into the migration tail. With its id, it would be dropped as a duplicate.
+    else if (!repeats.isOutdated(write)) this.deliverRepeat({ ...write, id: undefined }, match)
   }
 
   /**
