@@ -20,7 +20,7 @@ import { OutputScheduler } from './connection/output-scheduler.ts'
 import { RefusedRequests } from './connection/refused-requests.ts'
 import { OverlappingSubscriptions } from './session/overlapping-subscriptions.ts'
 import { RetainedRepeats } from './retained/retained-repeats.ts'
-import { deliverLate } from './retained/late-delivery.ts'
+import { deliverLate, stopLateDelivery } from './retained/late-delivery.ts'
 import { RetainedMessages } from './retained/retained-messages.ts'
 import { SessionRegistry } from './session/session-registry.ts'
 import { InflightWindows } from './session/inflight-windows.ts'
@@ -132,6 +132,7 @@ export class MqttBroker {
     this.retained.unroutedListeners.add(entry => {
       if (this.retained.sharing?.storedUnrouted(entry) !== true) deliverLate(late, entry)
     })
+    this.retained.onRestamp = topic => stopLateDelivery(late, topic)
     this.#retainedSweep = this.#scheduleSweep()
   }
 

@@ -10,6 +10,7 @@ import type { Publication } from '../../../core/publication.ts'
 import { compareStamps, isTombstone, tombstoneOf } from '../../../core/retained/retained-entry.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import { Session } from '../session/session.ts'
+import { LiveTopics } from './live-topics.ts'
 import type { RetainedMessages } from './retained-messages.ts'
 import type { RetainedRepeats } from './retained-repeats.ts'
 
@@ -34,6 +35,13 @@ export function deliverLate(services: LateServices, entry: RetainedEntry, source
   }
   // Last, because the delivery of a deletion above would be taken for its forward.
   for (const match of waiting) repeats.expectForward(entry, match, publishedAtMs)
+}
+
+/** Each node restamps by its own amount, so a peer's entry may then win although it is older than one that subscribers have received. */
+export function stopLateDelivery({ index }: LateServices, topic: string): void {
+  for (const { subscriber } of index.match(topic, false))
+    if (subscriber instanceof Session && subscriber.client !== undefined)
+      (subscriber.client.liveTopics ??= new LiveTopics()).add(topic)
 }
 
 function deliverTo(

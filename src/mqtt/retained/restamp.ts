@@ -7,6 +7,7 @@ interface Replica {
   read(entry: RetainedEntry, done: (whole: RetainedEntry | undefined) => void): void
   isCurrent(entry: RetainedEntry): boolean
   discard(topic: string): void
+  readonly onRestamp: ((topic: string) => void) | undefined
 }
 
 /** Moves the stamps that are ahead of the corrected clock back by `excess`. Yields after each entry. */
@@ -18,6 +19,7 @@ export function* restamp(
 ): Generator<void> {
   for (const entry of entries) {
     if (entry !== undefined && replica.hybridClock.isAhead(entry.stamp.time)) {
+      replica.onRestamp?.(entry.topic)
       // Restamping needs the payload. Without it, drop the entry: a node that has the payload restamps the entry and propagates it.
       if (isAbsent(entry)) replica.discard(entry.topic)
       else

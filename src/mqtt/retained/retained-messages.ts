@@ -62,6 +62,8 @@ export class RetainedMessages implements RetainedReplica {
   readonly limits: RetainedLimits
   /** Called when `applyUnrouted` has changed a topic's message. */
   readonly unroutedListeners = new Set<(entry: RetainedEntry) => void>()
+  /** Called before a clock correction restamps or drops a topic's entry. */
+  onRestamp: ((topic: string) => void) | undefined
   sharing: RetainedSharing | undefined
   readonly budget: ScanBudget
   readonly #scans: BackgroundScans
