@@ -78,6 +78,22 @@ describe('A subscriber’s last retained write', () => {
       assert.deepEqual(await received(), ['newer', 'older', 'newer'])
     })
 
+    it('is the stored one although the node crashes while a migration tail holds the queue', async () => {
+      reader.vanish()
+      await write('stored', 1)
+      const session = harness.broker.sessions.held.get('reader') ?? assert.fail()
+      session.history.tails = [{ from: 'previous', token: { epoch: 1, revision: 1 }, position: 0 }]
+      deliverWrite('older', -10_000_000)
+      session.queue.holdFrom = session.queue.nextPosition
+      reader = await harness.connect('reader', PERSISTENT)
+      assert.deepEqual(await received(), ['stored', 'older'])
+      session.history.tails = []
+      await harness.clock.advance(1000)
+      harness = await harness.afterCrash()
+      reader = await harness.connect('reader', PERSISTENT)
+      assert.deepEqual(await received(), ['stored'])
+    })
+
     it('is the stored one although the node crashes in the middle of the backlog', async () => {
       reader.vanish()
       await write('stored', 1)

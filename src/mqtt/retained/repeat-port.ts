@@ -12,7 +12,7 @@ export interface RepeatPort {
   /** The session has not taken a retransmitted write, because it has had it before. */
   skipped(session: Recipient, write: RetainedEntry, qos: QoS): void
   /** The session has sent a message that had been waiting. */
-  sentFromQueue(session: Recipient, message: Publication): void
+  sentFromQueue(session: Recipient, message: Publication, hasTails: boolean): void
   isOutdated(write: RetainedEntry): boolean
   /** True if `caughtUp` has work to do. */
   hasSentOutdated(session: Recipient): boolean

@@ -33,6 +33,8 @@ export class RetainedRepeats implements RepeatPort {
   readonly #stored: StoredWrites
   /** The topics on which a session's queue has sent an outdated write. The stored one usually follows in the queue. */
   readonly #outdated = new Map<Recipient, TopicSet>()
+  /** The topics whose stored write a session has sent during a migration, so that it cannot follow an outdated one. */
+  readonly #sentStored = new Map<Recipient, Set<string>>()
   /** The sessions that get a topic's stored write once it has been read. */
   readonly #due = new Map<string, Set<Recipient>>()
   /** The topics whose stored write has arrived in a batch or through anti-entropy, and whose forward may still follow. */
@@ -73,14 +75,18 @@ export class RetainedRepeats implements RepeatPort {
       this.#repeat(session, write.topic)
   }
 
-  sentFromQueue(session: Recipient, message: Publication): void {
+  sentFromQueue(session: Recipient, message: Publication, hasTails: boolean): void {
     const stamp = queuedStampOf(message)
     if (stamp === undefined) return
     const write = stamp === message.stamp ? (message as RetainedEntry) : { ...message, stamp }
     const isCurrent = this.#stored.isCurrent(write)
     if (isCurrent) this.#stored.noteQueued(write)
     if (isCurrent || this.#stored.hasSameContent(write)) this.#settle(session, write.topic)
+    // A repeat that is queued now survives a crash or a further migration.
+    else if (this.#sentStored.get(session)?.has(write.topic) === true) this.#repeat(session, write.topic)
     else this.#repeatWhenCaughtUp(session, write.topic)
+    if (isCurrent && hasTails)
+      this.#sentStored.set(session, (this.#sentStored.get(session) ?? new Set()).add(write.topic))
   }
 
   isOutdated(write: RetainedEntry): boolean {
@@ -88,7 +94,7 @@ export class RetainedRepeats implements RepeatPort {
   }
 
   hasSentOutdated(session: Recipient): boolean {
-    return this.#outdated.size > 0 && this.#outdated.has(session)
+    return (this.#outdated.size > 0 && this.#outdated.has(session)) || this.#sentStored.has(session)
   }
 
   caughtUp(session: Recipient): void {
@@ -99,6 +105,7 @@ export class RetainedRepeats implements RepeatPort {
   forget(session: Recipient): void {
     this.#outdated.get(session)?.clear()
     this.#outdated.delete(session)
+    this.#sentStored.delete(session)
   }
 
   /** Call for a write that was stored without being routed, with a match that its publisher's node may have known. */
@@ -116,6 +123,7 @@ export class RetainedRepeats implements RepeatPort {
 
   #settle(session: Recipient, topic: string): void {
     if (this.#outdated.size > 0) this.#outdated.get(session)?.delete(topic)
+    if (this.#sentStored.size > 0) this.#sentStored.get(session)?.delete(topic)
     if (this.#due.size > 0) this.#due.get(topic)?.delete(session)
     if (this.#postponed.size > 0) this.#postponed.get(topic)?.sessions.delete(session)
   }

@@ -64,7 +64,7 @@ export abstract class SessionSending extends SessionQueue {
         this.sendQos0(publication, match, keepsRetain(publication, match)) &&
         match.group === undefined
       )
-        this.services.repeats.sentFromQueue(this, publication)
+        this.services.repeats.sentFromQueue(this, publication, this.tails.length > 0)
     }
     client.waitingQos0 = undefined
   }
@@ -180,7 +180,7 @@ export abstract class SessionSending extends SessionQueue {
         queue.markSent()
         this.services.stats.publishesSent++
         if (this.isClient && message.target === undefined)
-          this.services.repeats.sentFromQueue(this, publication)
+          this.services.repeats.sentFromQueue(this, publication, this.tails.length > 0)
       } else {
         this.countDrop('droppedTooLarge')
         this.forget(queue.dropNext())
