@@ -139,11 +139,15 @@ export class ClockSync {
   }
 
   #tick(): void {
-    const { systemLeadMs } = this.#ports.clock
-    if (Math.abs(systemLeadMs - this.#systemLeadMs) > CLOCK_TOLERANCE_MS) this.#hasSeenStep = true
+    const { systemLeadMs, confirmed } = this.#ports.clock
+    const wasSet = Math.abs(systemLeadMs - this.#systemLeadMs) > CLOCK_TOLERANCE_MS
+    if (wasSet) this.#hasSeenStep = true
     this.#systemLeadMs = systemLeadMs
     for (const [machine, reading] of this.#readings)
-      this.#readings.set(machine, { ...reading, errorMs: reading.errorMs + PROBE_INTERVAL_MS * DRIFT_MAX })
+      // A wrong clock may have been corrected since its reading, which would make this machine's step the median. It is probed again below.
+      if (wasSet && confirmed && !agree(reading, { ...confirmed, errorMs: 0 })) this.#readings.delete(machine)
+      else
+        this.#readings.set(machine, { ...reading, errorMs: reading.errorMs + PROBE_INTERVAL_MS * DRIFT_MAX })
     const peers = [...this.#peersByMachine().values()]
     const due = this.#hasSeenStep ? peers : peers.splice(this.#probeCount++ % peers.length, 1)
     this.#hasSeenStep = false

@@ -299,6 +299,20 @@ describe('A subscriber’s last retained write', () => {
       })
     })
 
+  it('is not repeated if its node’s clock is set back just after another wrong clock was corrected', async () => {
+    const world = await ClusterWorld.start(1)
+    await world.subscribe('watcher', 'node-0', 'light')
+    const writer = await world.connect('writer', 'node-1')
+    world.jumpWallClock('node-1', -86_400_000)
+    await world.clock.advance(5000)
+    writer.publish('light', 0, { retain: true })
+    await world.clock.advance(100)
+    world.jumpWallClock('node-1', 86_400_000)
+    world.jumpWallClock('node-0', -600_000)
+    await world.clock.advance(30_000)
+    assert.deepEqual(world.receivedBy('watcher'), ['writer-1'])
+  })
+
   describe('after a publisher has retransmitted a QoS 2 write in a failover', () => {
     let world: ClusterWorld
     let host: string
