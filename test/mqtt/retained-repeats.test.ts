@@ -78,6 +78,13 @@ describe('A subscriber’s last retained write', () => {
       assert.deepEqual(await received(), ['newer', 'older', 'newer'])
     })
 
+    it('is a write from a migration tail, although an older one is the last that this node has stored', async () => {
+      await publish(harness, device, 'other', 'in flight')
+      deliverWrite('newer', 1000)
+      await write('older', 1)
+      assert.deepEqual(await received(), ['in flight', 'newer', 'older', 'newer'])
+    })
+
     it('is the stored one although the node crashes while a migration tail holds the queue', async () => {
       reader.vanish()
       await write('stored', 1)

@@ -49,7 +49,7 @@ export class StoredWrites {
   /** True unless this member knows of a newer write. */
   isCurrent(write: RetainedEntry): boolean {
     if (this.#retained.sharing?.hasDeliveredNewer(write) === true) return false
-    if (this.#retained.latestChange.is(write)) return true
+    if (this.#ahead.size === 0 && this.#retained.latestChange.is(write)) return true
     const latest = this.latestOf(write.topic)
     return latest === undefined || compareStamps(write.stamp, latest.stamp) >= 0
   }
