@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { generate } from 'mqtt-packet'
 import { limits } from '../../core/limits.ts'
 import type { RetainedEntry } from '../../core/ports/retained.ts'
+import type { MessageId } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
 import { withoutPayload } from '../../core/retained/retained-entry.ts'
 import type { SimClient } from '../../sim/clients/sim-client.ts'
@@ -20,12 +21,12 @@ describe('A subscriber’s last retained write', () => {
     const received = async (): Promise<string[]> => payloadsOf(await receiveAll(harness, reader))
 
     /** Gives the reader's session a write from another node, without storing it. Its stamp is `offset` after the current one. */
-    function deliverWrite(text: string, offset: number): void {
+    function deliverWrite(text: string, offset: number, id?: MessageId): void {
       const session = harness.broker.sessions.held.get('reader') ?? assert.fail()
       const stamp = { time: harness.broker.retained.hybridClock.next() + offset, origin: 1 }
       const message = { topic: 'status', payload: Buffer.from(text), qos: 1, retain: true, stamp } as const
       const unset = { publisher: '', properties: undefined, expiresAtMs: undefined }
-      session.deliver({ ...message, ...unset }, session.subscriptions.get('#') ?? assert.fail())
+      session.deliver({ ...message, ...unset, id }, session.subscriptions.get('#') ?? assert.fail())
     }
 
     beforeEach(async () => {
@@ -80,7 +81,9 @@ describe('A subscriber’s last retained write', () => {
 
     it('is a write from a migration tail, although an older one is the last that this node has stored', async () => {
       await publish(harness, device, 'other', 'in flight')
-      deliverWrite('newer', 1000)
+      const id = { incarnation: 99, number: 1 }
+      deliverWrite('newer', 1000, id)
+      harness.broker.sessions.held.get('reader')?.history.restore({ watermarks: [id] })
       await write('older', 1)
       assert.deepEqual(await received(), ['in flight', 'newer', 'older', 'newer'])
     })

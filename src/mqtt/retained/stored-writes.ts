@@ -37,7 +37,7 @@ export class StoredWrites {
     const latest = this.latestOf(topic)
     if (latest !== undefined && compareStamps(stamp, latest.stamp) <= 0) return
     if (this.#ahead.size === 0) this.#clock.schedule(AHEAD_MS, () => this.#ahead.clear())
-    this.#ahead.set(topic, write)
+    this.#ahead.set(topic, { ...write, id: undefined }) // with its id, a repeat would be dropped as a duplicate
   }
 
   /** Returns the newest write that this member has in memory. Its payload may be missing. */
