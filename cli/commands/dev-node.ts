@@ -1,10 +1,9 @@
 import type { CommandModule } from 'yargs'
-import { HostedCoordinationStore } from '../../coordination/embedded/hosted-coordination-store.ts'
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
 import { firstClientWorker } from '../../src/config/worker-count.ts'
 import type { NodeComponents } from '../../src/node/wiring/startup.ts'
+import { connectHostedCoordination } from '../../src/node/wiring/hosted-coordination.ts'
 import { createLogger } from '../../src/observability/logger.ts'
-import { SystemClock } from '../../src/system/system-clock.ts'
 import type { FormerWorkersUpdate, FromNodeProcess, ToNodeProcess } from '../../src/workers/node-protocol.ts'
 import { hasWorkers } from '../../src/workers/former-workers.ts'
 import { ParentSockets } from '../../src/workers/parent-sockets.ts'
@@ -69,9 +68,7 @@ async function componentsOf({
   process.on('message', (message: Partial<FormerWorkersUpdate>) => {
     awaitedWorkers = message.awaitedWorkers ?? awaitedWorkers
   })
-  const store =
-    coordinationSocket &&
-    (await HostedCoordinationStore.connect(coordinationSocket, { clock: new SystemClock() }))
+  const store = coordinationSocket ? await connectHostedCoordination(coordinationSocket) : undefined
   const index = workers?.indexOf(config.node.id) ?? 0
   return {
     ...(workers && {
