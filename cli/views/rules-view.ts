@@ -22,18 +22,9 @@ export function renderRules(view: RulesView): string {
   return [...lines, '', renderRevision(view)].join('\n')
 }
 
-export function renderRevision({
-  revision,
-  rules,
-  pending,
-  silent,
-  outdated,
-  warnings = [],
-}: RulesView): string {
-  const causeOf = (member: string): string => {
-    if (outdated.includes(member)) return 'runs an older release and applies no rules'
-    return silent.includes(member) ? 'did not respond' : 'still applies an earlier revision'
-  }
+export function renderRevision({ revision, rules, pending, silent, warnings = [] }: RulesView): string {
+  const causeOf = (member: string): string =>
+    silent.includes(member) ? 'did not respond' : 'still applies an earlier revision'
   return [
     `revision ${revision}, ${counted(rules.length, 'rule')}`,
     ...pending.map(member => `pending: ${member} ${causeOf(member)}`),
