@@ -88,6 +88,17 @@ describe('A subscriber’s last retained write', () => {
       assert.deepEqual(await received(), ['in flight', 'newer', 'older', 'newer'])
     })
 
+    it('is not repeated again if a migration has brought its repeat along', async () => {
+      reader.vanish()
+      await write('stored', 1)
+      deliverWrite('older', -10_000_000)
+      await harness.settle()
+      const session = harness.broker.sessions.held.get('reader') ?? assert.fail()
+      session.history.tails = [{ from: 'previous', token: { epoch: 1, revision: 1 }, position: 0 }]
+      reader = await harness.connect('reader', PERSISTENT)
+      assert.deepEqual(await received(), ['stored', 'older', 'stored'])
+    })
+
     it('is the stored one although the node crashes while a migration tail holds the queue', async () => {
       reader.vanish()
       await write('stored', 1)

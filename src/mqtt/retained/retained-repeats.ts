@@ -83,7 +83,8 @@ export class RetainedRepeats implements RepeatPort {
     if (isCurrent) this.#stored.noteQueued(write)
     if (isCurrent || this.#stored.hasSameContent(write)) this.#settle(session, write.topic)
     // A repeat that is queued now survives a crash or a further migration.
-    else if (this.#sentStored.get(session)?.has(write.topic) === true) this.#repeat(session, write.topic)
+    else if (this.#sentStored.get(session)?.has(write.topic) === true && hasSentUpToHold(session))
+      this.#repeat(session, write.topic)
     else this.#repeatWhenCaughtUp(session, write.topic)
     if (isCurrent && hasTails)
       this.#sentStored.set(session, (this.#sentStored.get(session) ?? new Set()).add(write.topic))
@@ -210,6 +211,11 @@ export class RetainedRepeats implements RepeatPort {
 /** A migrating session's new owner makes its own repeats. */
 function canTake(session: Session, { qos }: Publication): boolean {
   return session.isConnected || (qos > 0 && session.departure === undefined)
+}
+
+/** Until then, a repeat that the previous owner has queued may follow. */
+function hasSentUpToHold(session: Recipient): boolean {
+  return session instanceof Session && session.queue.firstWaiting >= session.queue.holdFrom
 }
 
 function wasSubscribedAt(match: LocalMatch, atMs: number): boolean {
