@@ -126,12 +126,14 @@ export class SessionHistory {
     return group !== undefined && this.#services.journal.watermarks.mayInclude(group, id)
   }
 
-  /** True if the session may have missed the message. */
-  isInGap(id: MessageId): boolean {
+  /** For a message that this node has seen. Gaps omit wills, which a failed owner may have forwarded without committing its own deliveries. */
+  mayHaveMissed({ id, qos }: Publication, match: LocalMatch): boolean {
+    if (id === undefined) return false
+    if (isWillId(id)) return this.arrival !== undefined && qos > 0 && match.qos > 0
     return this.#watermarksFor(id).gaps?.has(id) === true
   }
 
-  /** A cheap test that is true whenever `isInGap` is. */
+  /** A cheap test that is true whenever the id is in a gap. */
   mayBeInGap(id: MessageId | undefined): boolean {
     return id !== undefined && (this.gaps !== undefined || this.#mayBeInArchive(id))
   }

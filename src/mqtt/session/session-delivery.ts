@@ -125,8 +125,7 @@ export abstract class SessionDelivery extends SessionSending {
   }
 
   deliverIfMissed(publication: Publication, match: LocalMatch, from?: NodeId): void {
-    const { id } = publication
-    if (id !== undefined && match.group === undefined && this.existingHistory?.isInGap(id) === true)
+    if (match.group === undefined && this.existingHistory?.mayHaveMissed(publication, match) === true)
       this.deliver(publication, match, from)
     else this.#skipDuplicate(publication, match)
   }

@@ -450,6 +450,28 @@ describe('Will races:', () => {
       assert.deepEqual(world.receivedBy('watcher').map(statusOf), ['online', 'offline'])
     })
 
+  it('a will that missed the replica reaches a subscriber that fails over to a node that has seen it', async () => {
+    world = await ClusterWorld.start(2)
+    const host = world.node('node-1').broker?.copy?.at ?? assert.fail()
+    const third = host === 'node-0' ? 'node-2' : 'node-0'
+    await world.subscribe('neighbour', third, 'status')
+    const device = await world.connect('device', 'node-1', CLEAN)
+    const watcher = await world.subscribe('watcher', 'node-1', 'status')
+    watcher.disableReconnect()
+    watcher.dropConnection(false)
+    await world.clock.advance(500)
+    world.conditions.block('node-1', host)
+    device.disableReconnect()
+    device.dropConnection(false)
+    await world.clock.advance(100)
+    kill('node-1')
+    world.conditions.unblock('node-1', host)
+    await world.connect('watcher', third)
+    await world.clock.advance(30_000)
+    for (const clientId of ['neighbour', 'watcher'])
+      assert.deepEqual(world.receivedBy(clientId).map(statusOf), ['online', 'offline'], clientId)
+  })
+
   it('a failed node’s will is published while etcd is slow', async () => {
     await start(1)
     const device = await world.connect('device', 'node-1', CLEAN)
