@@ -1,5 +1,5 @@
 /** Decides whether a cluster is balanced, and which transfers would balance it. */
-import type { LoadKind, RebalanceStep } from '../../core/ports/operator/rebalancing.ts'
+import type { LoadKind, RebalanceStep } from '../../src/schemas/admin/rebalance.ts'
 
 const TOLERANCE = 0.1
 

@@ -4,8 +4,8 @@
  */
 import { errorMessage } from '../../core/errors.ts'
 import { limits } from '../../core/limits.ts'
-import type { LoadKind } from '../../core/ports/operator/rebalancing.ts'
 import { planTransfers, sum, unevenKinds, type NodeLoad, type Transfer } from './plan.ts'
+import type { LoadKind } from '../../src/schemas/admin/rebalance.ts'
 
 const ROUND_SECONDS = 10
 /** Minimum round size as a fraction of the total load. Normal client churn would mask a smaller round's effect. */

@@ -1,5 +1,5 @@
-import type { ManagedEtcdStatus } from '../../core/ports/managed-etcd.ts'
 import { mebibytes, printable, table } from './table.ts'
+import type { ManagedEtcdStatus } from '../../src/schemas/admin/cluster.ts'
 
 export function renderEtcd({ members, warnings }: ManagedEtcdStatus): string {
   const rows = members.map(({ nodeId, state, memberId = '-', version = '-', sizeBytes, url }) => [

@@ -2,11 +2,8 @@
 import type { Readable } from 'node:stream'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { ConnectorControl } from '../../core/ports/connectors.ts'
-import type { ManagedEtcdStatus } from '../../core/ports/managed-etcd.ts'
 import type { BanControl } from '../../core/ports/operator/bans.ts'
 import type { ClientHistorySource } from '../../core/ports/operator/client-history.ts'
-import type { MessageControl } from '../../core/ports/operator/message-control.ts'
-import type { Rebalancing } from '../../core/ports/operator/rebalancing.ts'
 import type { TopicSampling } from '../../core/ports/operator/topic-samples.ts'
 import type { UserControl } from '../../core/ports/operator/users.ts'
 import type { QueueControl } from '../../core/ports/queues.ts'
@@ -28,6 +25,9 @@ import type { Caller } from './callers.ts'
 import type { SendToMember } from './member-proxy.ts'
 import { mergeWorkers } from './merge-workers.ts'
 import { pathsOf, routeSchemaOf } from './route-schemas.ts'
+import type { ManagedEtcdStatus } from '../schemas/admin/cluster.ts'
+import type { Rebalancing } from '../schemas/admin/rebalance.ts'
+import type { MessageControl } from '../schemas/admin/message-control.ts'
 
 declare module 'fastify' {
   interface FastifyContextConfig {

@@ -3,8 +3,8 @@
  * memory nor the delay for clients depends on the number of topics.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import type { MessageControl, PublishOutcome } from '../../core/ports/operator/message-control.ts'
 import { isReservedTopic, topicMatches } from '../../core/topic.ts'
+import type { MessageControl, PublishOutcome } from '../schemas/admin/message-control.ts'
 
 const BATCH_TOPICS = 500
 /** After this time a request responds with a cursor, so that its caller can show progress or stop. */

@@ -1,5 +1,4 @@
 import { resolve, sep } from 'node:path'
-import { MANAGED_ETCD_DIR } from '../../core/ports/managed-etcd.ts'
 import { LINK_TO_ITSELF } from '../../core/ports/bridges.ts'
 import { isQueueFilter } from '../../core/queues/queue-names.ts'
 import { templateFault } from '../../core/subscription-template.ts'
@@ -18,6 +17,7 @@ import type { NodeConfig } from './schema.ts'
 import { workerCount } from './worker-count.ts'
 import { postgresUrlFault } from '../postgres/postgres-url.ts'
 import { parseUserQuery } from '../postgres/user-query.ts'
+import { MANAGED_ETCD_DIR } from '../../core/managed-etcd-dir.ts'
 
 const WORKERS_NODE_ID_LENGTH_MAX = 60
 

@@ -1,12 +1,12 @@
 /** Computes the health list that `grapevine status`, the API and the dashboard show. It does no I/O, so the simulator uses it too. */
 import { counted } from '../../core/plural.ts'
-import type { ManagedEtcdStatus } from '../../core/ports/managed-etcd.ts'
 import { duration } from '../../core/time-text.ts'
 import type { ConnectorView } from '../schemas/admin/connectors.ts'
 import type { HealthReport, HealthWarning } from '../schemas/admin/health.ts'
 import type { ClusterView } from './health-report.ts'
 import { replicationWarnings } from './replication-warnings.ts'
 import { knownKind, nodeList, WARNING_KINDS, warningOf, type WarningKind } from './warning-kinds.ts'
+import type { ManagedEtcdStatus } from '../schemas/admin/cluster.ts'
 
 interface Observations {
   readonly cluster: ClusterView

@@ -1,8 +1,8 @@
 /** Describes a survey for the operator. */
 import type { EtcdMember } from '../../coordination/etcd/etcd-admin.ts'
 import { NEEDS_OPERATOR } from '../../coordination/etcd/etcd-faults.ts'
-import type { EtcdMemberStatus, ManagedEtcdStatus } from '../../core/ports/managed-etcd.ts'
 import { isMemberOf, majorityOf, votingMembers, type Survey } from './survey.ts'
+import type { EtcdMemberStatus, ManagedEtcdStatus } from '../schemas/admin/cluster.ts'
 
 export const NO_QUORUM =
   'etcd has no quorum; start the voters that are down. For a new cluster that was set up without "grapevine init", run "grapevine etcd init" on one voter. ' +

@@ -3,8 +3,8 @@ import { access, constants, mkdir, open, readFile, rename, rm, writeFile } from 
 import { join, resolve } from 'node:path'
 import { parseRecord } from '../../coordination/records/json-record.ts'
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
-import { MANAGED_ETCD_DIR } from '../../core/ports/managed-etcd.ts'
 import type { NodeConfig } from '../config/schema.ts'
+import { MANAGED_ETCD_DIR } from '../../core/managed-etcd-dir.ts'
 
 const REQUESTS = ['init', 'init --force', 'init --force --empty', 'join --force'] as const
 /** A `grapevine etcd` command that waits in the directory until the supervisor carries it out, once. */

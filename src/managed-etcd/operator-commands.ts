@@ -3,7 +3,6 @@ import type { EtcdAdmin } from '../../coordination/etcd/etcd-admin.ts'
 import { faultReason, NEEDS_OPERATOR } from '../../coordination/etcd/etcd-faults.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Clock } from '../../core/ports/clock.ts'
-import type { ManagedEtcdStatus } from '../../core/ports/managed-etcd.ts'
 import { votersOf, type Voter } from '../config/etcd-voters.ts'
 import type { NodeConfig } from '../config/schema.ts'
 import { hexId, NO_QUORUM, statusOf } from './etcd-status.ts'
@@ -11,6 +10,7 @@ import { MemberDirectory, type MemberRequest } from './member-directory.ts'
 import { checkVoter } from './preflight.ts'
 import { hasQuorumWithout, isResponding, openEtcdAdmin, takeSurvey, type Survey } from './survey.ts'
 import { isListening } from './voter-ports.ts'
+import type { ManagedEtcdStatus } from '../schemas/admin/cluster.ts'
 
 export function readEtcdStatus(config: NodeConfig, clock: Clock): Promise<ManagedEtcdStatus> {
   return withSurvey(config, clock, statusOf)

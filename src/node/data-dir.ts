@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import type { NodeId, DataDirIdentity } from '../../core/ids.ts'
 import { tryParseJson } from '../../core/json-value.ts'
-import { MANAGED_ETCD_DIR } from '../../core/ports/managed-etcd.ts'
+import { MANAGED_ETCD_DIR } from '../../core/managed-etcd-dir.ts'
 
 const MARKER_FILE = 'grapevine.json'
 /** Holds the member id under which the node last joined, if that differs from its configured id (after a failover). */

@@ -3,14 +3,6 @@ import { Callers, type AdminTokens } from '../../src/admin/callers.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { MemberRequests } from '../../core/ports/member-requests.ts'
 import type { BanControl } from '../../core/ports/operator/bans.ts'
-import type {
-  MessageControl,
-  OperatorMessage,
-  PublishOutcome,
-  RetainedMessage,
-  RetainedQuery,
-  WholeRetained,
-} from '../../core/ports/operator/message-control.ts'
 import { connectorQueue } from '../../core/queues/connector-queue.ts'
 import type { QueueControl, QueueStatus } from '../../core/ports/queues.ts'
 import type {
@@ -52,6 +44,14 @@ import { MqttHarness } from '../mqtt/support/mqtt-harness.ts'
 import { sources } from '../../src/mqtt/publish-origin.ts'
 import { brokerMessage } from '../../src/mqtt/own-publications.ts'
 import type { Page } from '../../core/ports/operator/page.ts'
+import type {
+  MessageControl,
+  OperatorMessage,
+  PublishOutcome,
+  RetainedMessage,
+  RetainedQuery,
+  WholeRetained,
+} from '../../src/schemas/admin/message-control.ts'
 
 export class FakeNode implements NodeStatusSource {
   checks: ReadinessCheck[] = [{ name: 'mesh', ok: true, detail: '2 of 2 links up' }]

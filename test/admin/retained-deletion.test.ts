@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import type { MessageControl, PublishOutcome } from '../../core/ports/operator/message-control.ts'
 import { deleteRetained } from '../../src/admin/retained-deletion.ts'
+import type { MessageControl, PublishOutcome } from '../../src/schemas/admin/message-control.ts'
 
 describe('deleting an endless retained subtree', () => {
   const message = { topic: 'a/b', qos: 1, bytes: 1, publishedAtMs: 0, expiresAtMs: undefined } as const

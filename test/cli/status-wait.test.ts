@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
-import type { EtcdMemberStatus } from '../../core/ports/managed-etcd.ts'
 import { createAdminServer, type AdminServer } from '../../src/admin/admin-server.ts'
 import type { ClusterStatus, MemberStatus } from '../../src/schemas/admin/node-status.ts'
 import { adminOptions, FakeMembers, FakeNode } from '../admin/fake-node.ts'
 import { runCli } from './run-cli.ts'
+import type { EtcdMemberStatus } from '../../src/schemas/admin/cluster.ts'
 
 /** The ways in which a cluster of the nodes a and b departs from a healthy one. */
 interface Fault {

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import type { ManagedEtcdStatus } from '../../core/ports/managed-etcd.ts'
 import type { QueuesHereView } from '../../src/schemas/admin/queues.ts'
 import { runCli } from '../cli/run-cli.ts'
 import {
@@ -14,6 +13,7 @@ import {
 } from '../data-tools/sample-data.ts'
 import { startPrivateEtcd } from '../support/private-etcd.ts'
 import { eachWithCluster, eventually, VOTERS, type ManagedCluster } from './managed-cluster.ts'
+import type { ManagedEtcdStatus } from '../../src/schemas/admin/cluster.ts'
 
 describe('brokers with a managed etcd', function () {
   this.timeout(600_000)

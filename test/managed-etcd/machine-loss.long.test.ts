@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
-import type { EtcdMemberStatus, ManagedEtcdStatus } from '../../core/ports/managed-etcd.ts'
 import { DEFAULT_SETTINGS, LoadedCluster } from '../faults/loaded-cluster.ts'
 import { replicasInSync } from '../faults/replicas-in-sync.ts'
 import { NetworkLab } from '../support/network-lab.ts'
 import { eventually } from './managed-cluster.ts'
+import type { EtcdMemberStatus, ManagedEtcdStatus } from '../../src/schemas/admin/cluster.ts'
 
 describe('three machines with a managed etcd, under load', function () {
   this.timeout(900_000)

@@ -8,7 +8,6 @@ import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { resultOf } from '../../coordination/store/store-calls.ts'
 import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
 import type { Logger } from '../../core/ports/logger.ts'
-import type { EtcdMemberStatus, ManagedEtcdStatus } from '../../core/ports/managed-etcd.ts'
 import { parseConfig } from '../../src/config/parse-config.ts'
 import type { NodeConfig } from '../../src/config/schema.ts'
 import { createCertificates } from '../../src/managed-etcd/create-certificates.ts'
@@ -23,6 +22,7 @@ import type { NodeAddress } from '../data-tools/sample-data.ts'
 import { reservePorts, type PortRange } from '../support/free-port-range.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 import { polling } from '../support/polling.ts'
+import type { EtcdMemberStatus, ManagedEtcdStatus } from '../../src/schemas/admin/cluster.ts'
 
 export const VOTERS = ['a', 'b', 'c'] as const
 const NODES = [...VOTERS, 'd', 'e']

@@ -8,12 +8,12 @@ import { putOwnership } from '../../coordination/records/session-record.ts'
 import { resultOf } from '../../coordination/store/store-calls.ts'
 import { limits } from '../../core/limits.ts'
 import type { CoordinationOperation, CoordinationStore } from '../../core/ports/coordination-store.ts'
-import type { EtcdMemberStatus } from '../../core/ports/managed-etcd.ts'
 import { connectEtcd } from '../../src/node/wiring/open-coordination.ts'
 import { SystemRandom } from '../../src/system/system-random.ts'
 import { polling } from '../support/polling.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 import { clock, eachWithCluster, keys, VOTERS, type ManagedCluster } from './managed-cluster.ts'
+import type { EtcdMemberStatus } from '../../src/schemas/admin/cluster.ts'
 
 const RECORDS = Number(process.env['RECORDS'] ?? 2_000_000)
 const CLIENTS_PER_NODE = 10

@@ -2,7 +2,6 @@ import { directoryOps, type DirectoryView } from '../../../src/schemas/admin/dir
 import { modeOps } from '../../../src/schemas/admin/mode.ts'
 import { statusOps, type NodeStatusView } from '../../../src/schemas/admin/status.ts'
 import { errorMessage } from '../../../core/errors.ts'
-import type { ManagedEtcdStatus } from '../../../core/ports/managed-etcd.ts'
 import { UnknownRouteError, type AdminClient } from '../../admin/admin-client.ts'
 import { addAdminOptions, adminClient, quantity, wholeNumber } from '../../admin/admin-options.ts'
 import { WAIT_CONDITIONS, waitForStatus, type WaitGoal } from '../../admin/wait-for-status.ts'
@@ -13,7 +12,7 @@ import { renderSequences } from '../../views/directory-view.ts'
 import { renderEtcd } from '../../views/etcd-view.ts'
 import { renderStatus } from '../../views/status-view.ts'
 import { printResult } from '../../io.ts'
-import { clusterOps } from '../../../src/schemas/admin/cluster.ts'
+import { clusterOps, type ManagedEtcdStatus } from '../../../src/schemas/admin/cluster.ts'
 import type { HealthWarning } from '../../../src/schemas/admin/health.ts'
 
 const WAIT_SECONDS_MAX = 86_400

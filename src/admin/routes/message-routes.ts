@@ -1,11 +1,11 @@
 import { isUtf8 } from 'node:buffer'
 import type { FastifyReply } from 'fastify'
-import type { PublishOutcome } from '../../../core/ports/operator/message-control.ts'
 import { messageOps } from '../../schemas/admin/messages.ts'
 import type { AdminApi, NodePorts } from '../admin-api.ts'
 import { checkTopic, refuse, type Refusal } from '../admin-error.ts'
 import { refusePage } from '../cluster-listing.ts'
 import { deleteRetained } from '../retained-deletion.ts'
+import type { PublishOutcome } from '../../schemas/admin/message-control.ts'
 
 const REFUSALS: Record<Exclude<PublishOutcome, 'accepted' | 'under-way' | object>, Refusal> = {
   'not-serving': [

@@ -1,7 +1,7 @@
 import { limits } from '../../../core/limits.ts'
-import type { RemovalRefusal, SessionRemoval } from '../../../core/ports/operator/client-control.ts'
+import type { RemovalRefusal } from '../../../core/ports/operator/client-control.ts'
 import { subscriptionFault } from '../../../core/subscription-template.ts'
-import type { SessionDetails, SessionMessage } from '../../schemas/admin/node-control.ts'
+import type { SessionDetails, SessionMessage, SessionRemoval } from '../../schemas/admin/node-control.ts'
 import type { InputOf, Operation, ViewOf } from '../../schemas/admin/operation.ts'
 import { sessionOps } from '../../schemas/admin/sessions.ts'
 import {

@@ -29,8 +29,8 @@ import type {
   SessionDetails,
   SessionOwner,
   SessionQuery,
+  ClientControl,
 } from '../../schemas/admin/node-control.ts'
-import type { ClientControl } from '../../../core/ports/operator/client-control.ts'
 import type { ReadinessCheck } from '../../../core/ports/operator/node-status.ts'
 import type {
   EtcdLoad,

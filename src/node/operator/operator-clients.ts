@@ -2,14 +2,7 @@ import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import { decodeOwnership } from '../../../coordination/records/session-record.ts'
 import type { ClientId, NodeId } from '../../../core/ids.ts'
 import { isInProcessId } from '../../../core/in-process.ts'
-import type {
-  ClientControl,
-  NewSubscription,
-  RemovalCounts,
-  RemovalRefusal,
-  SessionRemoval,
-  TopicSubscriber,
-} from '../../../core/ports/operator/client-control.ts'
+import type { NewSubscription, RemovalRefusal } from '../../../core/ports/operator/client-control.ts'
 import type { ClientEvent } from '../../../core/ports/operator/client-events.ts'
 import { queueNameOf } from '../../../core/queues/queue-names.ts'
 import { levelsMatch } from '../../../core/topic.ts'
@@ -19,6 +12,12 @@ import { storedFilter } from '../../mqtt/subscribing/grant-subscription.ts'
 import { Listings } from './listings.ts'
 import type { Page } from '../../../core/ports/operator/page.ts'
 import type { BrokerPorts } from '../broker-ports.ts'
+import type {
+  ClientControl,
+  RemovalCounts,
+  SessionRemoval,
+  TopicSubscriber,
+} from '../../schemas/admin/node-control.ts'
 
 interface OperatorClientsContext extends Pick<BrokerPorts, 'random' | 'coordinationStore'> {
   readonly nodeId: NodeId

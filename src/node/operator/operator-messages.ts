@@ -1,12 +1,4 @@
 import { wallMsOf } from '../../../core/hybrid-clock.ts'
-import type {
-  MessageControl,
-  OperatorMessage,
-  PublishOutcome,
-  RetainedMessage,
-  RetainedQuery,
-  WholeRetained,
-} from '../../../core/ports/operator/message-control.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import { within } from '../../../core/promises.ts'
 import type { Publication } from '../../../core/publication.ts'
@@ -23,6 +15,14 @@ import { refusals, type Refusal } from '../../mqtt/publish-refusals.ts'
 import { reason } from '../../mqtt/reason-codes.ts'
 import type { Page } from '../../../core/ports/operator/page.ts'
 import type { BrokerPorts } from '../broker-ports.ts'
+import type {
+  MessageControl,
+  OperatorMessage,
+  PublishOutcome,
+  RetainedMessage,
+  RetainedQuery,
+  WholeRetained,
+} from '../../schemas/admin/message-control.ts'
 
 /** Time to wait for a published message to be accepted before reporting it as `under-way`. */
 const ACCEPTED_MS = 3000

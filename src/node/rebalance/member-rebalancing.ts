@@ -4,17 +4,17 @@ import { pause } from '../../../core/backoff.ts'
 import type { ClientId, NodeId } from '../../../core/ids.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import { configuredIdOf, machineOf, workerNumberOf, type Member } from '../../../core/ports/membership.ts'
-import type {
-  RebalanceAnswer,
-  RebalanceLoad,
-  RebalanceStep,
-  Rebalancing,
-} from '../../../core/ports/operator/rebalancing.ts'
 import { forEachConcurrently, within } from '../../../core/promises.ts'
 import { queueNameOf } from '../../../core/queues/queue-names.ts'
 import type { ClientDirectory, HeldSession } from '../../mqtt/connection/client-directory.ts'
 import { preferredWorker } from '../../../core/preferred-worker.ts'
 import type { ReconnectTracker } from '../drain/reconnect-tracker.ts'
+import type {
+  RebalanceAnswer,
+  RebalanceLoad,
+  RebalanceStep,
+  Rebalancing,
+} from '../../schemas/admin/rebalance.ts'
 
 /** Longest duration of a step. It is below the timeouts of the member proxy and of the command's requests. */
 const STEP_TIMEOUT_MS = 2000

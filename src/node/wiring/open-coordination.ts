@@ -5,11 +5,11 @@ import type { BasePorts } from '../../../core/ports/base-ports.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
 import type { LeaseStandby } from '../../../core/ports/lease-standby.ts'
-import type { ManagedEtcdStatus } from '../../../core/ports/managed-etcd.ts'
 import type { Store } from '../../../core/ports/storage/store.ts'
 import type { Closers } from './closers.ts'
 import { openNodeCoordination } from './node-coordination.ts'
 import type { SharedCoordination } from './shared-coordination.ts'
+import type { ManagedEtcdStatus } from '../../schemas/admin/cluster.ts'
 
 export type OpenedCoordination = SharedCoordination & {
   readonly leaseStandby?: LeaseStandby

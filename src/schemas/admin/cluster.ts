@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { responderSchema, responseSchema, timeSchema, totals } from './common-schemas.ts'
-import { operation, type WorkerViews } from './operation.ts'
+import { operation, type WorkerViews, type Plain } from './operation.ts'
 import { goneNodesSchema, memberSchema } from './status.ts'
 
 const NODE_ID_LENGTH_MAX = 64
@@ -100,6 +100,9 @@ const leaderSchema = responseSchema('The leader of the cluster.', {
     .describe('The census of the coordination store; null unless the responding node is the leader.'),
 })
 
+/** One member of a managed etcd, or a configured voter that is not a member. */
+export type EtcdMemberStatus = Plain<z.output<typeof etcdMemberSchema>>
+export type ManagedEtcdStatus = Plain<z.output<typeof etcdSchema>>
 export type NodesView = z.output<typeof nodesSchema>
 export type LeaderView = z.output<typeof leaderSchema>
 

@@ -1,5 +1,9 @@
 import type { ClientId, NodeId } from '../../../core/ids.ts'
-import type { ClientControl } from '../../../core/ports/operator/client-control.ts'
+import type {
+  NewSubscription,
+  RemovalRefusal,
+  SubscriptionOutcome,
+} from '../../../core/ports/operator/client-control.ts'
 import type {
   LeaderCensus,
   LocalSession,
@@ -18,7 +22,13 @@ import type { LeaderView } from './cluster.ts'
 import type { PayloadView } from './common-schemas.ts'
 import type { DrainStatusView } from './drain.ts'
 import type { ParsedInputOf, Plain } from './operation.ts'
-import type { SessionContentsView, SessionDetailsView, sessionOps } from './sessions.ts'
+import type {
+  SessionContentsView,
+  SessionDetailsView,
+  sessionOps,
+  RemovedView,
+  SubscribersView,
+} from './sessions.ts'
 import type { SortedSessionsQuery, SortedSessionsView } from './sorted-sessions.ts'
 
 export interface DrainStatus extends Plain<Omit<DrainStatusView, 'nodeId' | 'silent'>> {
@@ -89,6 +99,31 @@ export type DrainAnswer =
   | { readonly isStarted: true; readonly status: DrainStatus }
   /** `not-serving`: the node is starting or stopping. `alone`: no other node is ready and reachable. */
   | { readonly isStarted: false; readonly refusal: 'not-serving' | 'alone' }
+
+export type TopicSubscriber = Plain<Omit<SubscribersView['subscribers'][number], 'nodeId'>>
+/** What a removal discarded, or would discard. */
+export type RemovalCounts = Plain<Pick<RemovedView, 'connected' | 'subscriptions' | 'queued'>>
+
+export interface SessionRemoval {
+  readonly clientId: ClientId
+  /** Removes only this subscription, instead of the whole session. */
+  readonly filter?: string | undefined
+  readonly dryRun: boolean
+}
+
+/** Admin operations on the sessions of one member. */
+export interface ClientControl {
+  subscribers(topic: string, limit: number): Page<TopicSubscriber>
+  /** Returns the next page, or undefined if the cursor is unknown. */
+  moreSubscribers(next: string): Page<TopicSubscriber> | undefined
+  /**
+   * Resolves once the removal is committed, or with the session's owner if that is another member. Rejects with COORDINATION_UNAVAILABLE
+   * if the session record cannot be read.
+   */
+  remove(removal: SessionRemoval): Promise<RemovalCounts | RemovalRefusal | { readonly owner: NodeId }>
+  /** Like `remove`, and also waits until the subscription is routed. */
+  subscribe(wanted: NewSubscription): Promise<SubscriptionOutcome | { readonly owner: NodeId }>
+}
 
 export interface NodeControl {
   readonly clients: ClientControl

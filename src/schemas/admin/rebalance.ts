@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { limits } from '../../../core/limits.ts'
-import { operation } from './operation.ts'
+import { operation, type Plain } from './operation.ts'
 
 const loadSchema = z
   .object({
@@ -27,6 +27,23 @@ const stepResultSchema = z
     done: z.number().describe('Sessions migrated or clients disconnected.'),
   })
   .describe('The result of one rebalance step.')
+
+/** `workers` has the configured ids of the node's workers that are currently members, except a dedicated index worker. */
+export type RebalanceLoad = Plain<Omit<z.output<typeof loadSchema>, 'nodeId'>>
+/** Offline sessions migrate to the node `to`; disconnected clients go wherever their load balancer sends them. */
+export type RebalanceStep = Plain<z.output<typeof stepSchema>>
+export type LoadKind = RebalanceStep['kind']
+
+export type RebalanceAnswer =
+  /** Sessions migrated or clients disconnected; at most the requested count. */
+  { readonly done: number } | { readonly refusal: 'source-not-ready' | 'target-not-ready' }
+
+/** The member's side of `grapevine rebalance`. The command plans and limits the rate; a member executes single steps. */
+export interface Rebalancing {
+  load(): RebalanceLoad
+  /** Resolves within two seconds. Migrations still in progress at that point continue and count as done. */
+  step(step: RebalanceStep): Promise<RebalanceAnswer>
+}
 
 export const rebalanceOps = {
   load: operation('GET /api/v1/rebalance', {

@@ -1,5 +1,7 @@
-import type { QoS } from '../../qos.ts'
-import type { Page } from './page.ts'
+import type { Page } from '../../../core/ports/operator/page.ts'
+import type { QoS } from '../../../core/qos.ts'
+import type { messageOps, RetainedPageView } from './messages.ts'
+import type { ParsedInputOf, Plain } from './operation.ts'
 
 /** A message published by an operator. The topic is valid and not reserved for the broker. */
 export interface OperatorMessage {
@@ -30,23 +32,9 @@ export type PublishOutcome =
   | { readonly topicFault: string }
   | { readonly refusal: string }
 
-export interface RetainedQuery {
-  readonly filter: string
-  /** Case-insensitive substring of the topic; empty matches all. */
-  readonly text: string
-  /** Maximum page size, ≥ 1. */
-  readonly limit: number
-}
-
-export interface RetainedMessage {
-  readonly topic: string
-  readonly qos: QoS
-  readonly bytes: number
-  /** Wall clock ms on the ingress node; undefined for the broker's own messages. */
-  readonly publishedAtMs: number | undefined
-  /** Wall clock ms; undefined if the message never expires. */
-  readonly expiresAtMs: number | undefined
-}
+export type RetainedQuery = Omit<ParsedInputOf<typeof messageOps.listRetained>, 'next'>
+/** `publishedAtMs` is by the wall clock of the ingress node. */
+export type RetainedMessage = Plain<RetainedPageView['messages'][number]>
 
 /** A retained message. `payload` is undefined if it could not be read from disk or fetched from another node. */
 export interface WholeRetained extends RetainedMessage {
