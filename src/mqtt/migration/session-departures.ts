@@ -143,9 +143,12 @@ export class SessionDepartures implements DepartingSessions {
   }
 
   /** Calls `done` when all nodes route to the session on this node, or on timeout. Usually they already do. */
-  #whenRouted({ clientId, token, subscriptions }: Session, done: () => void): void {
+  #whenRouted({ clientId, token, subscriptions, tails, arrival }: Session, done: () => void): void {
     const { barrier, router, logger } = this.#services
-    if (barrier.isAppliedUpTo(subscriptions.addedAtMs)) return done()
+    // `isAppliedUpTo` ignores routes restored at start-up. A member may still use those of the previous incarnation (PROTOCOL 7.1), which
+    // can lack a session that had just arrived.
+    const isUnconfirmed = tails.length > 0 && arrival?.isRouted === false
+    if (!isUnconfirmed && barrier.isAppliedUpTo(subscriptions.addedAtMs)) return done()
     barrier.whenApplied('all', ROUTED_MS, isApplied => {
       if (!isApplied)
         logger.debug(

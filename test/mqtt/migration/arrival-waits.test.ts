@@ -107,3 +107,42 @@ describe('A session that migrates from a promoted replica', function () {
     assert.deepEqual([...new Set(world.receivedBy('sub'))], sent)
   })
 })
+
+describe('A session whose new owner crashed before announcing its routes', function () {
+  this.timeout(60_000)
+
+  it('receives its messages in order if it migrates again before the restarted owner is linked with the publisher’s node', async () => {
+    const world = await ClusterWorld.start(1)
+    const { clock, conditions } = world
+    const crashed = world.node('node-1')
+    const publisher = await world.connect('pub', 'node-2')
+    const first = await world.subscribe('sub', 'node-0', 't')
+    first.disableReconnect()
+    const { faultRates } = world.gossip
+    world.gossip.faultRates = { ...faultRates, lost: 1 }
+    const second = world.client('sub', 'node-1')
+    second.connect()
+    second.disableReconnect()
+    while (!world.holdersOf('sub').includes('node-1')) await clock.advance(1)
+    crashed.shouldRestart = false
+    crashed.crash('killed')
+    world.gossip.faultRates = faultRates
+    // node-2 sees the incarnation leave, so it keeps that incarnation's routes until it is linked with the next.
+    await clock.advance(15_000)
+
+    const previous = world.node('node-0').broker!
+    conditions.block('node-1', 'node-2')
+    crashed.boot()
+    while (crashed.broker === undefined || !previous.interest.isKnownTo('node-1')) await clock.advance(10)
+    const flow = clock.repeat(20, () => void publisher.publish('t', 1))
+    await world.connect('sub', 'node-0')
+    // The delay keeps the tail open after the link is up, so that later messages take both paths.
+    conditions.slow('node-1', 'node-2', 100)
+    conditions.unblock('node-1', 'node-2')
+    await clock.advance(3000)
+    flow.cancel()
+    await clock.advance(3000)
+    const sent = world.history.publishes.map(({ sequence }) => `pub-${sequence}`)
+    assert.deepEqual(world.receivedBy('sub'), sent)
+  })
+})
