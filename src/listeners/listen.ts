@@ -34,7 +34,7 @@ import { limitSlowHandshakes } from './slow-handshakes.ts'
 import { SocketStream } from './socket-stream.ts'
 import { TicketKeys } from './ticket-keys.ts'
 import { noteTlsFailure } from './tls-failure.ts'
-import { certificateExpiryMs, readTlsFiles, type LoadedTls } from './tls-files.ts'
+import { readTlsFiles, type LoadedTls } from './tls-files.ts'
 import { refuseProxyHeaders } from './unexpected-proxy-header.ts'
 
 const PORT_KEYS = {
@@ -252,20 +252,17 @@ async function bindTls(
     noteTlsFailure(components.ended, error, socket)
     socket.destroy() // Node reports a handshake timeout but leaves the socket open
   })
-  let endsMs = certificateExpiryMs(loaded)
-  let { validities, source } = loaded
+  let current = loaded
   return {
     ...listener,
-    get certificateEndsMs() {
-      return endsMs
-    },
     get tls(): TlsStatus {
       const fallbackReason = typeof attached === 'string' ? attached : native?.fallbackReason
       return {
         engine: native !== undefined && fallbackReason === undefined ? 'native' : 'node',
         fallbackReason,
-        validities,
-        source,
+        certificateEndsMs: current.certificateEndsMs,
+        validities: current.validities,
+        source: current.source,
         connections: { native: native?.streamCount ?? 0, node: nodeCount() },
       }
     },
@@ -274,9 +271,7 @@ async function bindTls(
       return () => {
         server.setSecureContext(context)
         ticketKeys?.renew(context.filesDigest)
-        endsMs = certificateExpiryMs(context)
-        validities = context.validities
-        source = context.source
+        current = context
         screen.revocations = context.revocations
         native?.configure(context)
       }

@@ -3,7 +3,7 @@ import type { ConnectionEndLog } from '../../core/logging/connection-end-log.ts'
 import type { Admission } from '../../core/ports/admission.ts'
 import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import type { WorkerTickets } from './ticket-keys.ts'
-import type { TlsFiles, TlsSource } from './tls-files.ts'
+import type { LoadedTls, TlsFiles, TlsSource } from './tls-files.ts'
 import type { Validity } from './validity.ts'
 
 export interface ListenAddress {
@@ -26,7 +26,7 @@ export interface TlsOptions extends TlsFiles {
   readonly engine?: 'auto' | 'native' | 'node'
 }
 
-export interface TlsStatus {
+export interface TlsStatus extends Pick<LoadedTls, 'certificateEndsMs'> {
   /** Of the certificates, client CAs and CRLs in use. */
   readonly validities: readonly Validity[]
   readonly source?: TlsSource
@@ -74,8 +74,6 @@ export interface Listener {
    * existing ones. Rejects with TLS_FILES_UNUSABLE. Does nothing on a listener without TLS.
    */
   reload(): Promise<() => void>
-  /** Expiry of the current server certificate, in wall-clock ms. Absent without TLS. */
-  readonly certificateEndsMs?: number
   /** The current state of TLS; undefined without TLS. */
   readonly tls?: TlsStatus | undefined
   /** Stops accepting connections, including those still in a handshake. Established connections stay open. */

@@ -26,6 +26,8 @@ export interface LoadedTls extends SecureContextOptions {
   revocations?: Revocations
   /** SHA-256 of the certificate, CA and CRL files. */
   readonly filesDigest: string
+  /** Expiry of the server certificate, in wall-clock ms. */
+  readonly certificateEndsMs: number
   readonly validities: readonly Validity[]
   readonly source: TlsSource
 }
@@ -70,6 +72,7 @@ export async function readTlsFiles(files: TlsFiles, { clock, logger }: ClockAndL
     minVersion: 'TLSv1.2',
     ecdhCurve: await keyExchangeGroups(),
     handshakeTimeout: limits.tlsHandshakeTimeoutMs,
+    certificateEndsMs: certificate.validToDate.getTime(),
   }
   if (clientCaFile !== undefined) {
     options.ca = await readPem(files, 'clientCaFile')
@@ -80,12 +83,8 @@ export async function readTlsFiles(files: TlsFiles, { clock, logger }: ClockAndL
   try {
     createSecureContext(options)
   } catch (error) {
-    throw unusable(
-      files,
-      'certFile',
-      `was rejected by OpenSSL (${errorMessage(error)}); issue a new certificate`,
-      error,
-    )
+    const what = `was rejected by OpenSSL (${errorMessage(error)}); issue a new certificate`
+    throw unusable(files, 'certFile', what, error)
   }
   if (clientCrlFile !== undefined) {
     const { crl, lists } = parseCrls(files, await readPem(files, 'clientCrlFile'))
@@ -112,11 +111,6 @@ export async function fileVersions({
     stat(path).then(({ ino, size, ctimeMs }) => `${ino} ${size} ${ctimeMs}`, systemErrorCode),
   )
   return (await Promise.all(versions)).join()
-}
-
-/** Returns the server certificate's expiry time, in ms since the epoch. */
-export function certificateExpiryMs({ cert }: SecureContextOptions): number {
-  return new X509Certificate(String(cert)).validToDate.getTime()
 }
 
 type FileKey = Exclude<keyof TlsFiles, 'section'>
@@ -178,12 +172,8 @@ function parseCrls(files: TlsFiles, pem: string): { crl: Buffer[]; lists: Revoca
     )
     return { crl, lists }
   } catch (error) {
-    throw unusable(
-      files,
-      'clientCrlFile',
-      `has a damaged CRL (${errorMessage(error)}); export it again`,
-      error,
-    )
+    const what = `has a damaged CRL (${errorMessage(error)}); export it again`
+    throw unusable(files, 'clientCrlFile', what, error)
   }
 }
 

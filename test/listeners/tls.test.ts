@@ -133,7 +133,7 @@ describeBothEngines('TLS listener', engine => {
   it('reports the expiry of the current certificate', async () => {
     const listener = await start(tls)
     const endsMs = new X509Certificate(readFileSync(tls.certFile)).validToDate.getTime()
-    assert.equal(listener.certificateEndsMs, endsMs)
+    assert.equal(listener.tls?.certificateEndsMs, endsMs)
     const [metric] = listenerMetrics([{}, listener])
     assert.equal(metric?.read(), endsMs / 1000)
     assert.equal(listenerMetrics([{}])[0]?.read(), 0)

@@ -47,7 +47,7 @@ describe('the recommendation of the native TLS engine', () => {
     const connections = { native: 0, node: 0 }
     const listener = {
       url: 'mqtts://127.0.0.1:8883',
-      tls: { engine: 'node', fallbackReason, validities: [], connections },
+      tls: { engine: 'node', fallbackReason, validities: [], certificateEndsMs: Infinity, connections },
     } as const
     await engines.open(
       { protocol: 'mqtts', host: '127.0.0.1', port: 8883, tls: { certFile: '', keyFile: '' } },

@@ -2,7 +2,7 @@ import type { Server } from 'node:tls'
 import type { ClockAndLogger } from '../../../core/ports/base-ports.ts'
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import type { NodeConfig } from '../../config/schema.ts'
-import { certificateExpiryMs, readTlsFiles, type LoadedTls } from '../../listeners/tls-files.ts'
+import { readTlsFiles, type LoadedTls } from '../../listeners/tls-files.ts'
 
 /** The files of `admin.tls`. Workers without an admin port read them too, so that a reload fails on all workers or on none. */
 export class AdminCertificate {
@@ -11,7 +11,7 @@ export class AdminCertificate {
       name: 'admin_certificate_expires_seconds',
       type: 'gauge',
       help: 'Unix time at which the TLS certificate of the admin port expires; 0 if there is none.',
-      read: () => (this.tls === undefined ? 0 : certificateExpiryMs(this.tls) / 1000),
+      read: () => (this.tls?.certificateEndsMs ?? 0) / 1000,
     },
   ]
   readonly #read: () => Promise<LoadedTls | undefined>
