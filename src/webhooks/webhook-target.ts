@@ -212,12 +212,13 @@ export class WebhookTarget {
 
   /** Retries until the receiver accepts or rejects the batch, and returns that status. Returns undefined if shutdown ends the attempts. */
   async #post(batch: readonly Entry[]): Promise<number | undefined> {
-    const { random, logger } = this.#ports
+    const { clock, random, logger, caller } = this.#ports
     const { cluster, name: webhook } = this.#options
     const id = `msg_${Buffer.from(random.bytes(16)).toString('hex')}`
     const body = Buffer.from(JSON.stringify({ cluster, events: batch.map(({ event }) => event) }))
     for (;;) {
-      const outcome = await this.#attempt(id, body).catch(errorMessage)
+      const headers = signatureHeaders(this.#key, id, clock.wallNow(), body)
+      const outcome = await caller.post(body, headers).catch(errorMessage)
       if (this.#state === 'closed') return undefined // `close` aborted the request and has counted its events as lost
       const isAccepted = typeof outcome === 'number' && outcome >= 200 && outcome < 300
       if (!isAccepted) this.stats.failures++
@@ -238,10 +239,6 @@ export class WebhookTarget {
       if (this.#state !== 'open') return undefined
       await this.#pause(this.#backoff.next())
     }
-  }
-
-  #attempt(id: string, body: Buffer): Promise<number> {
-    return this.#ports.caller.post(body, signatureHeaders(this.#key, id, this.#ports.clock.wallNow(), body))
   }
 
   /** Waits for `ms`. Shutdown ends or skips the wait. */

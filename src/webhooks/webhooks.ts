@@ -35,8 +35,10 @@ interface WebhooksPorts extends BasePorts {
   readonly lossFile: PersistentText
 }
 
-interface MessageTarget {
+interface Receiver extends Pick<WebhookConfig, 'events'> {
   readonly target: WebhookTarget
+  readonly caller: WebhookCaller
+  /** The levels of each topic filter; none unless the webhook gets `message.published`. */
   readonly filters: readonly (readonly string[])[]
 }
 
@@ -48,11 +50,8 @@ export class Webhooks implements NodeEvents {
   readonly published: NodeEvents['published']
   readonly #options: WebhooksOptions
   readonly #clock: Clock
-  readonly #targets: readonly WebhookTarget[]
-  readonly #callers: WebhookCaller[] = []
+  readonly #receivers: readonly Receiver[]
   readonly #lossRecord: LossRecord
-  readonly #byEvent = new Map<WebhookEvent, WebhookTarget[]>()
-  readonly #messageTargets: MessageTarget[] = []
   /** Cache of the targets whose filters match a topic. */
   readonly #byTopic = new Map<string, readonly WebhookTarget[]>()
 
@@ -62,17 +61,16 @@ export class Webhooks implements NodeEvents {
     const { cluster } = options
     const lossEvent = ({ count, isEstimate }: Loss): QueuedEvent =>
       this.#event('events.dropped', EVENT_BYTES, () => ({ count, ...(isEstimate && { estimated: true }) }))
-    this.#targets = options.webhooks.map(({ name, url, secret, events, topics }) => {
+    this.#receivers = options.webhooks.map(({ name, url, secret, events, topics }) => {
       const caller = new WebhookCaller(url, ports.clock)
-      this.#callers.push(caller)
       const target = new WebhookTarget({ name, secret, cluster, lossEvent }, { ...ports, caller })
-      for (const event of new Set(events)) this.#byEvent.set(event, [...this.#targetsOfEvent(event), target])
-      if (events.includes('message.published'))
-        this.#messageTargets.push({ target, filters: topics.map(filter => filter.split('/')) })
-      return target
+      const filters = events.includes('message.published') ? topics.map(filter => filter.split('/')) : []
+      return { target, caller, events, filters }
     })
-    if (this.#messageTargets.length > 0) this.published = publication => this.#messagePublished(publication)
-    this.#lossRecord = new LossRecord(this.#targets, ports.lossFile, ports.logger)
+    if (this.#receivers.some(({ filters }) => filters.length > 0))
+      this.published = publication => this.#messagePublished(publication)
+    const targets = this.#receivers.map(({ target }) => target)
+    this.#lossRecord = new LossRecord(targets, ports.lossFile, ports.logger)
   }
 
   /** Reads the CA file, and reports the events that the previous process lost. Call it before the first event. */
@@ -86,29 +84,26 @@ export class Webhooks implements NodeEvents {
   async reload(): Promise<() => void> {
     const ca = await readCaFile(this.#options.caFile)
     return () => {
-      for (const caller of this.#callers) caller.trust(ca)
+      for (const { caller } of this.#receivers) caller.trust(ca)
     }
   }
 
   get metrics(): readonly Metric[] {
     const { counter, gauge } = metricBuilders('webhook_')
-    return this.#targets.flatMap(target => {
-      const { name: webhook, stats } = target
+    return this.#receivers.flatMap(({ target }) => {
+      const { stats } = target
+      const labels = { webhook: target.name }
       return [
-        counter('events_sent', 'Events delivered to the webhook receiver.', () => stats.sent, { webhook }),
-        counter('events_dropped', 'Events dropped without being delivered.', () => stats.dropped, {
-          webhook,
-        }),
-        counter('failures', 'Webhook requests that failed or were rejected.', () => stats.failures, {
-          webhook,
-        }),
-        gauge('events_waiting', 'Events queued for the webhook.', () => target.queuedCount, { webhook }),
+        counter('events_sent', 'Events delivered to the webhook receiver.', () => stats.sent, labels),
+        counter('events_dropped', 'Events dropped without being delivered.', () => stats.dropped, labels),
+        counter('failures', 'Webhook requests that failed or were rejected.', () => stats.failures, labels),
+        gauge('events_waiting', 'Events queued for the webhook.', () => target.queuedCount, labels),
       ]
     })
   }
 
   record(event: ClientEvent): void {
-    if (this.#targets.length === 0) return
+    if (this.#receivers.length === 0) return
     const view = clientEventView(event)
     if (view !== undefined) this.#send(...view)
   }
@@ -119,13 +114,14 @@ export class Webhooks implements NodeEvents {
 
   /** Flushes the queues within a bounded time, then saves the number of undelivered events. */
   async close(): Promise<void> {
-    await Promise.all(this.#targets.map(target => target.close()))
+    await Promise.all(this.#receivers.map(({ target }) => target.close()))
     await this.#lossRecord.close()
   }
 
   #send(event: WebhookEvent, fields: EventFields): void {
-    for (const target of this.#targetsOfEvent(event))
-      target.offer(() => this.#event(event, EVENT_BYTES + textLength(fields), () => fields))
+    for (const { target, events } of this.#receivers)
+      if (events.includes(event))
+        target.offer(() => this.#event(event, EVENT_BYTES + textLength(fields), () => fields))
   }
 
   #messagePublished({ topic, payload, qos, retain, publisher }: Publication): void {
@@ -143,15 +139,11 @@ export class Webhooks implements NodeEvents {
     return { bytes, toJSON: () => ({ event, atMs, nodeId: this.#options.nodeId, ...fields() }) }
   }
 
-  #targetsOfEvent(event: WebhookEvent): readonly WebhookTarget[] {
-    return this.#byEvent.get(event) ?? []
-  }
-
   #targetsOfTopic(topic: string): readonly WebhookTarget[] {
     const known = this.#byTopic.get(topic)
     if (known !== undefined) return known
     const levels = topic.split('/')
-    const found = this.#messageTargets
+    const found = this.#receivers
       .filter(({ filters }) => filters.some(filter => levelsMatch(filter, levels)))
       .map(({ target }) => target)
     if (this.#byTopic.size >= limits.topicCacheEntriesMax) this.#byTopic.clear()
