@@ -1,5 +1,5 @@
 import type { NodeId } from '../../core/ids.ts'
-import { isInProcessId } from '../../core/in-process.ts'
+import { networkClientId } from '../../core/in-process.ts'
 import { ThrottledLog } from '../../core/logging/throttled-log.ts'
 import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import type { ClientEvent } from '../../core/ports/operator/client-events.ts'
@@ -83,7 +83,7 @@ export class EventListeners implements NodeEvents, NodeEventSource {
     this.#ports.webhooks.published?.(publication)
     if (this.#byName.size === 0 || !this.#byName.has('message.published')) return
     const { topic, payload, qos, retain, publisher } = publication
-    const clientId = publisher === '' || isInProcessId(publisher) ? null : publisher
+    const clientId = networkClientId(publisher) || null
     // Copy the payload: it is shared with subscribers, and may be a view into a reused buffer.
     this.#emit('message.published', { topic, payload: Buffer.from(payload), qos, retain, clientId })
   }

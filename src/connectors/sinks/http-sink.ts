@@ -3,6 +3,7 @@ import { isUtf8 } from 'node:buffer'
 import type { IncomingHttpHeaders } from 'node:http'
 import { HttpCaller } from '../../auth/http-caller.ts'
 import { errorMessage } from '../../../core/errors.ts'
+import { networkClientId } from '../../../core/in-process.ts'
 import type {
   ConnectorMessage,
   Destination,
@@ -13,7 +14,6 @@ import { propertiesOf } from '../../mqtt/wire/message-properties.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'
 import { signatureHeaders, signingKey } from '../../webhooks/signature.ts'
 import { readTls } from '../types/read-tls.ts'
-import { clientIdOf } from './message-fields.ts'
 import { HEADER_VALUE, type HttpSink } from './sink-schemas.ts'
 
 /** Batch limits, chosen so that a typical request body stays below 1 MiB after base64 and JSON encoding. */
@@ -147,7 +147,7 @@ function messageView(message: ConnectorMessage): object {
     encoding: isText ? 'text' : 'base64',
     qos,
     retain,
-    clientId: clientIdOf(message),
+    clientId: networkClientId(message.publisher) || null,
     properties: propertiesOf(message),
   }
 }

@@ -1,4 +1,5 @@
 /** Produces one record per message with an idempotent producer and `acks=all`. The default key is the MQTT topic. */
+import { networkClientId } from '../../../core/in-process.ts'
 import type {
   Destination,
   DestinationEvents,
@@ -12,7 +13,6 @@ import { KafkaCluster } from './kafka-cluster.ts'
 import { connectionOptions } from './kafka-connection.ts'
 import { describeError } from './kafka-errors.ts'
 import { KafkaProducer, type KafkaRecord } from './kafka-producer.ts'
-import { clientIdOf } from './message-fields.ts'
 import type { KafkaSink } from './sink-schemas.ts'
 
 /** Batch limits, chosen so that a typical batch with its headers fits Kafka's default `message.max.bytes`. */
@@ -97,8 +97,8 @@ function recordOf(message: MappedMessage, topic: string): KafkaRecord {
   headers.set(header.id, Buffer.from(message.id))
   headers.set(header.qos, digits[message.qos] as Buffer)
   if (message.retain) headers.set(header.retain, digits[1] as Buffer)
-  const clientId = clientIdOf(message)
-  if (clientId !== null) headers.set(header.clientId, Buffer.from(clientId))
+  const clientId = networkClientId(message.publisher)
+  if (clientId !== '') headers.set(header.clientId, Buffer.from(clientId))
   const properties = propertiesOf(message)
   if (properties !== undefined) {
     const add = (name: string, value: string | undefined, encoding?: 'base64'): void => {

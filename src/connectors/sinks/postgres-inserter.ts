@@ -5,9 +5,9 @@
  * needs the SELECT privilege.
  */
 import pg from 'pg'
+import { networkClientId } from '../../../core/in-process.ts'
 import type { ConnectorMessage } from '../../../core/ports/connectors.ts'
 import { propertiesOf } from '../../mqtt/wire/message-properties.ts'
-import { clientIdOf } from './message-fields.ts'
 import { isIdKey, readTable, replayKeyOf, type Layout, type Table } from './postgres-table.ts'
 import { encodeRows, ValueError } from './postgres-values.ts'
 
@@ -172,6 +172,7 @@ function columnsOf(batch: readonly ConnectorMessage[]): unknown[] {
   const ids = batch.map(({ id }) => id)
   const topics = batch.map(({ topic }) => topic)
   const payloads = batch.map(({ payload }) => payload)
+  const clientIds = batch.map(({ publisher }) => networkClientId(publisher) || null)
   const properties = batch.map(message => (message.properties ? JSON.stringify(propertiesOf(message)) : null))
   return [
     binaryArray(TEXT_OID, ids),
@@ -180,7 +181,7 @@ function columnsOf(batch: readonly ConnectorMessage[]): unknown[] {
     binaryArray(BYTEA_OID, payloads),
     `{${batch.map(({ qos }) => qos).join()}}`,
     `{${batch.map(({ retain }) => retain).join()}}`,
-    binaryArray(TEXT_OID, batch.map(clientIdOf)),
+    binaryArray(TEXT_OID, clientIds),
     binaryArray(TEXT_OID, properties),
   ]
 }

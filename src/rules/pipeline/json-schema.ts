@@ -1,6 +1,7 @@
 /** Compiles JSON Schemas with a bound on their run time. Ajv is loaded on first use. */
 import { createRequire } from 'node:module'
 import type * as Ajv from 'ajv/dist/2020.js'
+import { isObject } from '../../../core/json-value.ts'
 import { formatCheck } from './schema-formats.ts'
 import { exactKeywords, type Payload } from './schema-keywords.ts'
 import { Pattern } from './schema-pattern.ts'
@@ -134,12 +135,10 @@ function trackCondition(schema: Record<string, unknown>): void {
 
 function costOf(schema: Schema): Cost {
   // Comparing a value with a constant object or list may visit all of that value.
-  const perNestedValue = constantsOf(schema).filter(
-    value => typeof value === 'object' && value !== null,
-  ).length
+  const perNestedValue = constantsOf(schema).filter(isObject).length
   const cost = { fixed: 0, perEntry: 0, perCharacter: 0, perNestedValue }
   for (const [keyword, value] of Object.entries(schema)) {
-    const members: unknown[] = typeof value === 'object' && value !== null ? Object.values(value) : []
+    const members: unknown[] = isObject(value) ? Object.values(value) : []
     if (REPEATING.test(keyword)) cost.perEntry += STEPS_PER_SUBSCHEMA
     else if (keyword === 'patternProperties') cost.perEntry += STEPS_PER_SUBSCHEMA * members.length
     else if (/^(all|any|one)Of$/.test(keyword)) cost.fixed += STEPS_PER_SUBSCHEMA * members.length
@@ -163,7 +162,7 @@ function spendOn({ fixed, perEntry, perCharacter, perNestedValue }: Cost, value:
 }
 
 function countValues(value: unknown): number {
-  if (typeof value !== 'object' || value === null) return 1
+  if (!isObject(value)) return 1
   return Object.values(value).reduce<number>((sum, inner) => sum + countValues(inner), 1)
 }
 

@@ -61,11 +61,8 @@ export class Pattern {
     this.#source = String(source)
     this.#spend = spend
     try {
-      this.#program = (
-        RE2JS.compile(RE2JS.translateRegExp(withShortClassNames(source))).re2() as unknown as {
-          prog: Program
-        }
-      ).prog
+      const compiled = RE2JS.compile(RE2JS.translateRegExp(withShortClassNames(source)))
+      this.#program = (compiled.re2() as unknown as { prog: Program }).prog
     } catch (cause) {
       throw new Error(
         `the pattern ${this.#source} is not supported by RE2, which has no lookaround, backreferences or counts above 1000 (${errorMessage(cause)})`,

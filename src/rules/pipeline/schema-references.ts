@@ -1,5 +1,6 @@
 /** Resolves the references within one JSON Schema document. Nothing is ever fetched. */
 import { unescape } from 'node:querystring'
+import { isObject } from '../../../core/json-value.ts'
 import { isPlainObject } from './scope.ts'
 
 export type Schema = Readonly<Record<string, unknown>>
@@ -67,18 +68,15 @@ export class SchemaReferences {
 
   /** Also visits unknown keywords, because a pointer such as `#/components/schemas/a` may lead there. */
   #index(node: unknown, path: string, outer: Resource, isMap: boolean): void {
-    if (typeof node !== 'object' || node === null) return
+    if (!isObject(node)) return
     const isSchema = !isMap && isPlainObject(node)
     const resource = isSchema ? this.#identify(node, outer) : outer
     if (isPlainObject(node)) this.#places.set(node, { resource, path })
-    for (const [key, value] of Object.entries(node))
-      if (!isSchema || !DATA.test(key))
-        this.#index(
-          value,
-          `${path}/${key.replaceAll('~', '~0').replaceAll('/', '~1')}`,
-          resource,
-          isSchema && SCHEMA_MAPS.test(key),
-        )
+    for (const [key, value] of Object.entries(node)) {
+      if (isSchema && DATA.test(key)) continue
+      const step = key.replaceAll('~', '~0').replaceAll('/', '~1')
+      this.#index(value, `${path}/${step}`, resource, isSchema && SCHEMA_MAPS.test(key))
+    }
   }
 
   /** Registers the id and anchors of a schema, and returns its resource. */
@@ -112,10 +110,7 @@ function followPointer(root: Schema, pointer: string): unknown {
   let node: unknown = first === '' ? root : undefined
   for (const step of steps) {
     const key = step.replaceAll('~1', '/').replaceAll('~0', '~')
-    node =
-      typeof node === 'object' && node !== null && Object.hasOwn(node, key)
-        ? (node as Schema)[key]
-        : undefined
+    node = isObject(node) && Object.hasOwn(node, key) ? node[key] : undefined
   }
   return node
 }

@@ -1,6 +1,6 @@
 /** The variables that expressions read. Each is computed on first use, so a condition on the topic never parses the payload. */
 import { isUtf8 } from 'node:buffer'
-import { isDeeperThan } from '../../../core/json-value.ts'
+import { isDeeperThan, isObject, tryParseJson } from '../../../core/json-value.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { propertiesOf } from '../../mqtt/wire/message-properties.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'
@@ -149,20 +149,16 @@ export function userPropertiesOf(properties: Uint8Array | undefined): [name: str
 }
 
 function parseJson(text: string): unknown {
-  let value: unknown
-  try {
-    value = JSON.parse(text)
-  } catch {
-    // The parser's message quotes the payload, which must stay out of logs.
-    throw new Error('the payload is not JSON')
-  }
+  const value = tryParseJson(text)
+  // The parser's own message quotes the payload, which must stay out of logs.
+  if (value === undefined) throw new Error('the payload is not JSON')
   if (text.length > 2 * JSON_DEPTH_MAX && isDeeperThan(value, JSON_DEPTH_MAX))
     throw new Error(`the payload is nested more than ${JSON_DEPTH_MAX} levels deep`)
   return value
 }
 
 export function isPlainObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype
+  return isObject(value) && Object.getPrototypeOf(value) === Object.prototype
 }
 
 function withMaps(value: unknown): unknown {
