@@ -155,15 +155,11 @@ export class BrokerConnectors implements ConnectorControl, Feature {
   }
 
   resync(name: string): number {
-    const drivers = [...this.#partitions.values()].flatMap(running =>
-      running instanceof RunningConnector &&
-      running.definition.name === name &&
-      running.loader.driver?.resync !== undefined
-        ? [running.loader.driver]
-        : [],
-    )
-    for (const driver of drivers) driver.resync?.()
-    return drivers.length
+    const partitions = [...this.#partitions.values()]
+      .filter(running => running instanceof RunningConnector)
+      .filter(({ definition, loader }) => definition.name === name && loader.driver?.resync !== undefined)
+    for (const { loader } of partitions) loader.driver?.resync?.()
+    return partitions.length
   }
 
   async cancel(name: string, filter: string): Promise<number | undefined> {

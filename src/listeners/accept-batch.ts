@@ -1,11 +1,10 @@
 import type { Clock } from '../../core/ports/clock.ts'
+import type { SocketStream } from './socket-stream.ts'
 
 /** A batch ends in the first event loop turn after this time, even if connections keep arriving. */
 const BATCH_MS_MAX = 4
 
-interface Accepted {
-  startReading(): void
-}
+type Accepted = Pick<SocketStream, 'startReading'>
 
 /**
  * Starts reading from new connections together, as soon as an event loop turn accepts no further connection.

@@ -10,7 +10,6 @@ import type {
 } from '../../../core/ports/queues.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { publishedTopic } from '../../../core/queues/queue-names.ts'
-import type { Timeline } from '../../../core/timeline.ts'
 import { bridgeIdOf, hasCrossed, mayBridge } from '../../mqtt/bridges/loop-marker.ts'
 import { isInPartition } from '../../queues/partition/key-order.ts'
 import { publishedExpiryOf } from '../../queues/partition/message-metadata.ts'
@@ -27,7 +26,6 @@ export type NodeContext = Omit<
 
 export interface ConnectorPorts {
   readonly adapters: ConnectorAdapters
-  readonly timeline: Pick<Timeline, 'now'>
   readonly context: NodeContext
 }
 
@@ -36,7 +34,7 @@ export class RunningConnector {
   readonly dispatcher: QueueDispatcher
   readonly sender: Sender
   readonly loader: DriverLoader
-  readonly #ports: ConnectorPorts
+  readonly #broker: NodeContext['broker']
   readonly #consumer: QueueConsumer
   readonly #bridgeId: string
   #isStopped = false
@@ -49,7 +47,7 @@ export class RunningConnector {
   ) {
     this.definition = definition
     this.dispatcher = dispatcher
-    this.#ports = ports
+    this.#broker = ports.context.broker
     const { session } = dispatcher
     const { index = 0, count = 1, label = '0' } = declaration.part ?? {}
     const connectorId = (declaration.part?.of ?? declaration).id
@@ -131,7 +129,7 @@ export class RunningConnector {
   #messageOf(delivery: Delivery): ConnectorMessage {
     const { topic } = delivery.publication
     const expiresAtMs = publishedExpiryOf(delivery.publication)
-    const expiresInMs = expiresAtMs === undefined ? undefined : expiresAtMs - this.#ports.timeline.now()
+    const expiresInMs = expiresAtMs === undefined ? undefined : expiresAtMs - this.#broker.timeline.now()
     return new QueuedConnectorMessage(delivery, publishedTopic(topic, this.definition.name), expiresInMs)
   }
 }

@@ -1,18 +1,14 @@
 import type { DriverContext } from '../../../core/ports/connectors.ts'
 import { readTls } from '../types/read-tls.ts'
 import type { ClusterOptions } from './kafka-cluster.ts'
-import type { KafkaSink } from './sink-schemas.ts'
-
-type ConnectionKeys = Pick<
-  KafkaSink,
-  'name' | 'brokers' | 'username' | 'passwordFile' | 'saslMechanism' | 'tls'
->
+import type { KafkaSink, KafkaSourceDefinition } from './sink-schemas.ts'
 
 /** Reads a Kafka connector's secrets, and returns the options for its connections. */
 export async function connectionOptions(
-  { name, brokers, username, passwordFile, saslMechanism: mechanism, tls }: ConnectionKeys,
+  definition: KafkaSink | KafkaSourceDefinition,
   context: DriverContext,
 ): Promise<Omit<ClusterOptions, 'topic' | 'timeoutMs'>> {
+  const { name, brokers, username, passwordFile, saslMechanism: mechanism, tls } = definition
   const password = passwordFile === undefined ? undefined : await context.readSecret(passwordFile)
   return {
     clientId: `grapevine-${name}`,

@@ -35,7 +35,6 @@ export function assembleFeatures(ports: BrokerPorts, options: BrokerOptions, par
     adapters: ports.connectors ?? NO_CONNECTORS,
     sharedIndex,
     delay: options.standIn === undefined ? delayPorts(parts) : undefined,
-    timeline,
     context: {
       nodeId,
       cluster,
