@@ -2,10 +2,7 @@
  * Every two seconds the leader asks each member for its tenants' session counts, and tells it those of the other members from the previous
  * round. The same exchange drives the deletion of tenants. A cluster without tenants sends nothing.
  */
-import { errorMessage } from '../../../core/errors.ts'
-import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
-import type { Logger } from '../../../core/ports/logger.ts'
 import type { TenantCensus } from '../../../core/ports/operator/tenant-control.ts'
 import type { TenantCounts, TenantReport } from '../../../core/ports/tenants.ts'
 import { TenantCounter } from '../../../core/directory/tenant-counter.ts'
@@ -24,16 +21,9 @@ export class ClusterCensus implements TenantCensus {
   #timer: Timer | undefined
   #isAsking = false
 
-  constructor(context: PurgeContext & { readonly logger: Logger }) {
+  constructor(context: PurgeContext) {
     this.#context = context
-    const failures = new ThrottledLog(context.clock, (error, count) =>
-      context.logger.warn('could not remove the data of a deleted tenant; retrying', {
-        event: 'tenant.purge-failed',
-        error,
-        count,
-      }),
-    )
-    this.#purge = new TenantPurge(context, error => failures.note(errorMessage(error)))
+    this.#purge = new TenantPurge(context)
   }
 
   start(ask: AskForReport): void {

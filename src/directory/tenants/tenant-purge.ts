@@ -1,5 +1,7 @@
 /** Removes the data of deleted tenants. Every step can be repeated, so a new leader continues where the last one stopped. */
-import type { Clock } from '../../../core/ports/clock.ts'
+import { errorMessage } from '../../../core/errors.ts'
+import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
+import type { ClockAndLogger } from '../../../core/ports/base-ports.ts'
 import { directoryLimits, type Directory, type DirectoryChange } from '../../../core/ports/directory.ts'
 import { namesIn, tenantOfClientId, tenantOfName } from '../../../core/directory/tenant-names.ts'
 import type { TenantRegistry } from '../../../core/ports/tenants.ts'
@@ -9,8 +11,7 @@ import type { PeerForwarder } from '../../../routing/forward/peer-forwarder.ts'
 import type { MqttBroker } from '../../mqtt/mqtt-broker.ts'
 import type { RetainedPurge } from './retained-purge.ts'
 
-export interface PurgeContext {
-  readonly clock: Clock
+export interface PurgeContext extends ClockAndLogger {
   readonly broker: {
     readonly coordinator: Coordinator
     readonly forwarder: PeerForwarder
@@ -27,15 +28,21 @@ const SESSIONS_PER_ROUND = 2000
 
 export class TenantPurge {
   readonly #context: PurgeContext
-  readonly #onError: (error: unknown) => void
+  readonly #failures: ThrottledLog
   readonly #running = new Set<string>()
   /** The tenants that all members reported as purged in the previous round. */
   #purged: readonly string[] = []
   #isFlushing = false
 
-  constructor(context: PurgeContext, onError: (error: unknown) => void) {
+  constructor(context: PurgeContext) {
     this.#context = context
-    this.#onError = onError
+    this.#failures = new ThrottledLog(context.clock, (error, count) =>
+      context.logger.warn('could not remove the data of a deleted tenant; retrying', {
+        event: 'tenant.purge-failed',
+        error,
+        count,
+      }),
+    )
   }
 
   /** Ends some of this member's sessions, and erases its retained messages. Returns the deleted tenants of which it had nothing left. */
@@ -75,7 +82,7 @@ export class TenantPurge {
       if (this.#running.has(tenant)) continue
       this.#running.add(tenant)
       void this.#remove(tenant, finished.includes(tenant))
-        .catch(this.#onError)
+        .catch((error: unknown) => this.#failures.note(errorMessage(error)))
         .finally(() => this.#running.delete(tenant))
     }
   }
