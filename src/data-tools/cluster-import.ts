@@ -5,7 +5,7 @@
  * Invariants: a session that another node owns stays there, the epoch of a store in use is not raised, and every step
  * is safe to interrupt and repeat.
  */
-import { isAbsent, resultOf, withRetries } from '../../coordination/store/store-calls.ts'
+import { isAbsent, resultOf } from '../../coordination/store/store-calls.ts'
 import { compareTokens, type Incarnation, type NodeId } from '../../core/ids.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { EpochMark } from '../../core/ports/storage/epoch-memory.ts'
@@ -20,7 +20,7 @@ import { readMember, registerDirectory, type MemberState } from './member-record
 import {
   claim,
   observe,
-  RETRY_MS,
+  retrying,
   type Claimant,
   type ClusterContext,
   type ObservedSession,
@@ -81,24 +81,23 @@ export async function planImport(context: ImportContext): Promise<ImportReport> 
 /** Performs the import. The node discards conflicting sessions and queues at start-up. Rejects like `planImport`. */
 export async function importIntoCluster(context: ImportContext, plan: ImportReport): Promise<ImportReport> {
   const { store, keys, workers, progress, logger } = context
-  const retrying = <T>(call: () => Promise<T>): Promise<T> => withRetries(context, RETRY_MS, call)
   const memories = workers.map(worker => storeJournals(worker.store, logger).epochMemory)
   const marks = await Promise.all(memories.map(memory => memory.load()))
-  await retrying(() => recordTrial(context, context.isTrial === true))
-  const { epoch, isUnrelated } = await retrying(() => settleEpoch(context, marks))
+  await retrying(context, () => recordTrial(context, context.isTrial === true))
+  const { epoch, isUnrelated } = await retrying(context, () => settleEpoch(context, marks))
 
   const incarnations = new Map<NodeId, Incarnation>()
   for (const worker of workers) {
-    incarnations.set(worker.member, await retrying(() => registerWorker(context, worker, epoch)))
+    incarnations.set(worker.member, await retrying(context, () => registerWorker(context, worker, epoch)))
     progress('converting sessions')
     if (isUnrelated) await detachFromRevisions(worker.store)
   }
   const report = await claimSessions(context, { epoch, incarnations }, plan)
   // Write the settings after the sessions: a member that sees a declared queue without an owner creates it, empty.
   progress('writing settings, users and roles')
-  await retrying(() => importSettings(store, keys, context.settings))
+  await retrying(context, () => importSettings(store, keys, context.settings))
 
-  const { revision } = await retrying(() => store.get(keys.epoch))
+  const { revision } = await retrying(context, () => store.get(keys.epoch))
   for (const [index, memory] of memories.entries()) {
     const { owners = [], resizeNumber = 0 } = marks[index] ?? {}
     // `owners` makes claims for unknown sessions wait until the other members of a restored cluster have claimed theirs (PROTOCOL 14.2).

@@ -14,7 +14,6 @@ import {
   type PendingRestore,
 } from '../../coordination/members/pending-restores.ts'
 import { coordinationKeys } from '../../coordination/records/keys.ts'
-import { withRetries } from '../../coordination/store/store-calls.ts'
 import type { ConnectorDefinition } from '../../core/ports/queues.ts'
 import type { NodeConfig } from '../config/schema.ts'
 import { GrapevineError, systemErrorCode } from '../../core/errors.ts'
@@ -31,7 +30,7 @@ import { openBackup, type BackupHeader, type BackupReader } from '../backup/back
 import { importIntoCluster, planImport, type ImportReport, type Progress } from './cluster-import.ts'
 import { queuesIn, readSettings } from '../backup/cluster-settings.ts'
 import { readMember, type MemberState } from './member-records.ts'
-import { RETRY_MS, type ClusterContext } from './session-records.ts'
+import { retrying, type ClusterContext } from './session-records.ts'
 import { checkTrial } from './trial-import.ts'
 import { openWorkerStore, type WorkerStore } from './worker-stores.ts'
 
@@ -111,18 +110,12 @@ async function restoreFrom(
     const isStandalone = coordination === 'embedded'
     const importing = { ...context, workers, settings, checkMember, isStandalone, isTrial, progress }
     const plan = await planImport(importing)
-    const isPending = await withRetries(context, RETRY_MS, () =>
-      joinClusterRestore(context, id, clusterNodes),
-    )
+    const isPending = await retrying(context, () => joinClusterRestore(context, id, clusterNodes))
     const report = await importIntoCluster({ ...importing, isClusterRestore: isPending }, plan)
-    const merged = await withRetries(context, RETRY_MS, () =>
-      readSettings(context.store, context.keys, [queueSetting]),
-    )
+    const merged = await retrying(context, () => readSettings(context.store, context.keys, [queueSetting]))
     const queues = new Map(queuesIn(context.keys, merged).map(({ name, connector }) => [name, connector]))
     const connectors = [...queues.values(), ...config.connectors.filter(({ name }) => !queues.has(name))]
-    const remaining = isPending
-      ? await withRetries(context, RETRY_MS, () => removePendingRestore(context, id))
-      : undefined
+    const remaining = isPending ? await retrying(context, () => removePendingRestore(context, id)) : undefined
     await writeMarker(dataDir, { ...(await readMarker(dataDir)), coordination, ...trial })
     await close()
     return { ...report, remaining, connectors: connectors.filter(connector => connector !== undefined) }

@@ -36,7 +36,11 @@ export interface Claimant {
 }
 
 /** Total time for which a call to an unavailable coordination store is retried. */
-export const RETRY_MS = 15_000
+const RETRY_MS = 15_000
+
+export function retrying<T>(context: ClusterContext, call: () => Promise<T>): Promise<T> {
+  return withRetries(context, RETRY_MS, call)
+}
 
 /** Reads the ownership records of the sessions. Rejects with COORDINATION_UNAVAILABLE. */
 export async function observe(
@@ -45,7 +49,7 @@ export async function observe(
 ): Promise<ObservedSession[]> {
   const { store, keys } = context
   const read = readOnly(rows.map(({ clientId }) => keys.session(clientId)))
-  const { results } = await withRetries(context, RETRY_MS, async () => resultOf(await store.transact(read)))
+  const { results } = await retrying(context, async () => resultOf(await store.transact(read)))
   return rows.map((row, index) => {
     const entry = entryOf(results[index])
     return { row, record: entry && decodeOwnership(entry), modRevision: entry?.modRevision ?? 0 }
@@ -61,7 +65,7 @@ export function claim(
   claimant: Claimant,
   rows: readonly SessionRow[],
 ): Promise<ObservedSession[]> {
-  return withRetries(context, RETRY_MS, async () => {
+  return retrying(context, async () => {
     const refused: ObservedSession[] = []
     const success: CoordinationOperation[] = []
     for (const observed of await observe(context, rows)) {
