@@ -76,7 +76,7 @@ export class ModeFollower {
   readonly #context: FollowerContext
   readonly #backoff: Backoff
   readonly #acks = new Map<string, ModeAck>()
-  readonly #known: (() => void)[] = []
+  readonly #known = Promise.withResolvers<void>()
   readonly #recordListeners: RecordListener[] = []
   #watch: CoordinationWatch | undefined
   #feeds: InterestFeedSwitch | undefined
@@ -114,13 +114,11 @@ export class ModeFollower {
   /** Resolves when the mode is known, or on `close`. */
   start(): Promise<void> {
     const { store, keys } = this.#context
-    return new Promise(resolve => {
-      this.#known.push(resolve)
-      this.#watch = store.watch(keys.mode, {
-        onReset: entries => this.#reset(entries),
-        onEvents: events => this.#apply(events),
-      })
+    this.#watch = store.watch(keys.mode, {
+      onReset: entries => this.#reset(entries),
+      onEvents: events => this.#apply(events),
     })
+    return this.#known.promise
   }
 
   /**
@@ -206,7 +204,7 @@ export class ModeFollower {
     this.quota.stop()
     this.#watch?.close()
     this.#retry?.cancel()
-    for (const resolve of this.#known.splice(0)) resolve()
+    this.#known.resolve()
   }
 
   #reset(entries: readonly CoordinationEntry[]): void {
@@ -251,7 +249,7 @@ export class ModeFollower {
     this.record = record
     if (before !== undefined && record.epoch > before.epoch) this.#report(before, record)
     for (const listener of this.#recordListeners) listener(record, before)
-    for (const resolve of this.#known.splice(0)) resolve()
+    this.#known.resolve()
     if (before?.epoch !== record.epoch || before.mode !== record.mode) this.#follow()
   }
 
