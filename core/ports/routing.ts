@@ -115,12 +115,7 @@ export interface SharedGroup {
     isKeyed?: boolean,
   ): LocalMatch | undefined
   /** Returns the member that `next` would select, without advancing the rotation. */
-  peek(
-    ticket?: number,
-    among?: Eligibility,
-    publication?: Publication,
-    isKeyed?: boolean,
-  ): LocalMatch | undefined
+  readonly peek: SharedGroup['next']
   /** Returns the member to which the message's key belongs, even if its queue is full. It is connected, is not stalled, and `mayTakeOver`. */
   ownerOf(message: BacklogEntry): LocalDelivery | undefined
   /** Returns the members that can be sent a message immediately. */
