@@ -88,6 +88,17 @@ describe('A subscriber’s last retained write', () => {
       assert.deepEqual(await received(), ['in flight', 'newer', 'older', 'newer'])
     })
 
+    it('is not repeated from another session’s migration tail, because its forward is still to come', async () => {
+      const other = await harness.connect('other', PERSISTENT)
+      await harness.subscribe(other, 'status')
+      await publish(harness, device, 'other', 'in flight')
+      deliverWrite('newer', 1_000_000)
+      await received()
+      await write('older', 1)
+      assert.deepEqual(await received(), ['in flight', 'newer', 'older', 'newer'])
+      assert.deepEqual(payloadsOf(await receiveAll(harness, other)), ['older'])
+    })
+
     it('is not repeated again if a migration has brought its repeat along', async () => {
       reader.vanish()
       await write('stored', 1)

@@ -80,7 +80,7 @@ export class RetainedRepeats implements RepeatPort {
     if (stamp === undefined) return
     const write = stamp === message.stamp ? (message as RetainedEntry) : { ...message, stamp }
     const isCurrent = this.#stored.isCurrent(write)
-    if (isCurrent) this.#stored.noteQueued(write)
+    if (isCurrent) this.#stored.noteQueued(write, session)
     if (isCurrent || this.#stored.hasSameContent(write)) this.#settle(session, write.topic)
     // A repeat that is queued now survives a crash or a further migration.
     else if (this.#sentStored.get(session)?.has(write.topic) === true && hasSentUpToHold(session))
@@ -156,6 +156,7 @@ export class RetainedRepeats implements RepeatPort {
     for (const match of index.match(topic, false)) {
       const session = match.subscriber
       if (!(session instanceof Session) || !due.has(session)) continue
+      if (this.#stored.isStillToArrive(write, session)) continue
       const isOwn = this.#retained.publishedBy(session.clientId)(write)
       const message = isOwn ? { ...write, publisher: session.clientId } : write
       // A repeat must not displace a message. One that an empty queue cannot take is given up.

@@ -9,6 +9,7 @@ import {
   wholeOf,
 } from '../../../core/retained/retained-entry.ts'
 import type { Timeline } from '../../../core/timeline.ts'
+import type { Recipient } from './repeat-port.ts'
 import type { RetainedMessages } from './retained-messages.ts'
 
 const NO_BYTES = new Uint8Array(0)
@@ -22,7 +23,7 @@ export class StoredWrites {
   readonly #timeline: Pick<Timeline, 'now'>
   readonly #clock: Clock
   /** Recent writes that migrated sessions have brought along, and that this member has not stored yet. */
-  readonly #ahead = new Map<string, RetainedEntry>()
+  readonly #ahead = new Map<string, { readonly write: RetainedEntry; readonly sentBy: Set<Recipient> }>()
 
   constructor(retained: RetainedMessages, timeline: Pick<Timeline, 'now'>, clock: Clock) {
     this.#retained = retained
@@ -31,19 +32,27 @@ export class StoredWrites {
   }
 
   /** Call for a current write from a session's queue. */
-  noteQueued(write: RetainedEntry): void {
+  noteQueued(write: RetainedEntry, session: Recipient): void {
     const { topic, stamp } = write
     if (!write.retain || this.#retained.hybridClock.ageMs(stamp.time) > AHEAD_MS) return
     const latest = this.latestOf(topic)
-    if (latest !== undefined && compareStamps(stamp, latest.stamp) <= 0) return
+    if (latest !== undefined && compareStamps(stamp, latest.stamp) <= 0)
+      return void this.#ahead.get(topic)?.sentBy.add(session)
     if (this.#ahead.size === 0) this.#clock.schedule(AHEAD_MS, () => this.#ahead.clear())
-    this.#ahead.set(topic, { ...write, id: undefined }) // with its id, a repeat would be dropped as a duplicate
+    // With its id, a repeat would be dropped as a duplicate.
+    this.#ahead.set(topic, { write: { ...write, id: undefined }, sentBy: new Set([session]) })
+  }
+
+  /** True for a write that only other sessions have brought along. This one will get its forward. */
+  isStillToArrive(write: Publication, session: Recipient): boolean {
+    const ahead = this.#ahead.get(write.topic)
+    return ahead !== undefined && ahead.write.stamp === write.stamp && !ahead.sentBy.has(session)
   }
 
   /** Returns the newest write that this member has in memory. Its payload may be missing. */
   latestOf(topic: string): RetainedEntry | undefined {
     const stored = newerOf(this.#retained.entryOf(topic), this.#retained.sharing?.recentOf(topic))
-    return this.#ahead.size === 0 ? stored : newerOf(stored, this.#ahead.get(topic))
+    return this.#ahead.size === 0 ? stored : newerOf(stored, this.#ahead.get(topic)?.write)
   }
 
   /** True unless this member knows of a newer write. */
@@ -88,7 +97,7 @@ export class StoredWrites {
       done(whole !== undefined && !isExpired && this.isCurrent(whole as RetainedEntry) ? whole : undefined)
     }
     if (isTombstone(entry)) take(entry.isExpiry === true || isErasure(entry) ? undefined : tombstoneOf(entry))
-    else if (entry === this.#ahead.get(entry.topic)) take(entry)
+    else if (entry === this.#ahead.get(entry.topic)?.write) take(entry)
     else if (sharing === undefined || entry.storedBytes !== undefined) retained.complete(entry.topic, take)
     else sharing.complete(entry, take)
   }
