@@ -15,7 +15,7 @@ export interface RepeatPort {
   sentFromQueue(session: Recipient, message: Publication, hasTails: boolean): void
   isOutdated(write: RetainedEntry): boolean
   /** True if `caughtUp` has work to do. */
-  hasSentOutdated(session: Recipient): boolean
+  awaitsCatchUp(session: Recipient): boolean
   /** No message waits for the session's client any more. */
   caughtUp(session: Recipient): void
   /** The session has ended or left. */

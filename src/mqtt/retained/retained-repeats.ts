@@ -94,7 +94,7 @@ export class RetainedRepeats implements RepeatPort {
     return !this.#stored.isCurrent(write)
   }
 
-  hasSentOutdated(session: Recipient): boolean {
+  awaitsCatchUp(session: Recipient): boolean {
     return (this.#outdated.size > 0 && this.#outdated.has(session)) || this.#sentStored.has(session)
   }
 

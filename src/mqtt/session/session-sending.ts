@@ -119,7 +119,7 @@ export abstract class SessionSending extends SessionQueue {
   pump(): void {
     this.#send()
     this.#sendWaitingQos0()
-    if (this.services.repeats.hasSentOutdated(this) && this.#hasSentAll) this.services.repeats.caughtUp(this)
+    if (this.services.repeats.awaitsCatchUp(this) && this.#hasSentAll) this.services.repeats.caughtUp(this)
     this.services.slow.onQueueShrunk(this)
     if (this.client !== undefined && this.existingQueue?.isLow === true) this.services.reader.read(this)
   }
