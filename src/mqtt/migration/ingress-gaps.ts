@@ -74,6 +74,11 @@ export class IngressGaps {
     return this.#gaps.some(gap => includes(gap, id))
   }
 
+  /** Returns the previous owners in whose gaps the message is. */
+  ownersMissing(id: MessageId): NodeId[] {
+    return this.#gaps.filter(gap => includes(gap, id)).map(({ from }) => from)
+  }
+
   /** Records that the session has received the message. */
   fill(id: MessageId): void {
     if (!this.has(id)) return

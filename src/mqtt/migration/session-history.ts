@@ -12,6 +12,7 @@ import type { DepartureMark, SessionRecord, TailMark } from '../../../core/ports
 import type { WatermarkRecord } from '../../../core/ports/storage/watermark-archive.ts'
 import { isWillId, type MessageId, type Publication } from '../../../core/publication.ts'
 import type { DeliveryQueue, QueuedMessage } from '../session/delivery-queue.ts'
+import type { SessionSubscriptions } from '../session/session-subscriptions.ts'
 import { DedupWatermarks } from './dedup-watermarks.ts'
 import { deliveryId } from './delivery-ids.ts'
 import { IngressGaps } from './ingress-gaps.ts'
@@ -31,6 +32,7 @@ interface HistoryOwner {
   readonly isJournaled: boolean
   readonly isClient: boolean
   readonly queue: DeliveryQueue
+  readonly subscriptions: Pick<SessionSubscriptions, 'kindFor'>
   readonly departure: DepartureMark | undefined
   saveRecord(): void
   dropOvertakenWill(will: { readonly position: number }): void
@@ -127,10 +129,22 @@ export class SessionHistory {
   }
 
   /** For a message that this node has seen. Gaps omit wills, which a failed owner may have forwarded without committing its own deliveries. */
-  mayHaveMissed({ id, qos }: Publication, match: LocalMatch): boolean {
+  mayHaveMissed({ id, qos, topic }: Publication, match: LocalMatch): boolean {
     if (id === undefined) return false
     if (isWillId(id)) return this.arrival !== undefined && qos > 0 && match.qos > 0
-    return this.#watermarksFor(id).gaps?.has(id) === true
+    return this.#isMissing(id, topic, this.#watermarksFor(id).gaps)
+  }
+
+  /**
+   * True if the message is in a gap. A direct copy then replaces the one in that owner's tail, so it must match the same subscriptions: one
+   * that was made after the session left that owner may already have received later messages.
+   */
+  #isMissing(id: MessageId, topic: string, gaps: IngressGaps | undefined): boolean {
+    if (gaps?.has(id) !== true) return false
+    return gaps.ownersMissing(id).some(owner => {
+      const restTo = this.tails.findLast(({ from }) => from === owner)?.restTo
+      return restTo === undefined || this.#session.subscriptions.kindFor(topic, restTo) === 'ordinary'
+    })
   }
 
   /** A cheap test that is true whenever the id is in a gap. */
@@ -292,7 +306,7 @@ export class SessionHistory {
     if (group !== undefined && filter !== undefined)
       return this.arrival?.isRepeated(deliveryId({ publication, target: { group, filter } })) === true
     const { watermarks, gaps } = this.#watermarksFor(id)
-    const isMissing = gaps?.has(id) === true
+    const isMissing = this.#isMissing(id, publication.topic, gaps)
     if (!isMissing && !isPossiblyMissed && watermarks?.covers(id) === true) return true
     if (this.arrival?.isRepeated(id) === true) {
       // Store the id, so that a retransmission is recognized after a restart, when neither tail nor queue has the message.

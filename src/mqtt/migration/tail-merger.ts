@@ -60,7 +60,8 @@ export class TailMerger {
   follow(entry: QueuedRecord): void {
     const { publication, position } = entry
     const session = this.#session
-    const wanted = position < this.#restTo ? 'queued' : session.subscriptions.kindFor(entry)
+    const wanted =
+      position < this.#restTo ? 'queued' : session.subscriptions.kindFor(publication.topic, position)
     if (wanted === undefined) {
       if (entry.target !== undefined) this.left.push(entry)
       return

@@ -7,11 +7,7 @@
  */
 import { limits } from '../../../core/limits.ts'
 import type { LocalDelivery, LocalSubscription } from '../../../core/ports/routing.ts'
-import type {
-  QueuedRecord,
-  SubscriptionRecord,
-  TailMark,
-} from '../../../core/ports/storage/session-journal.ts'
+import type { SubscriptionRecord, TailMark } from '../../../core/ports/storage/session-journal.ts'
 import { isQueueFilter } from '../../../core/queues/queue-names.ts'
 import { ShortMap } from '../../../core/collections/short-map.ts'
 import { listSize, parseList } from '../../../core/subscription-list.ts'
@@ -265,7 +261,7 @@ export class SessionSubscriptions {
   }
 
   /** Returns the kind of subscription that matches a migration tail's message, or undefined if none does. */
-  kindFor({ position, publication: { topic } }: QueuedRecord): 'ordinary' | 'shared' | undefined {
+  kindFor(topic: string, position: number): 'ordinary' | 'shared' | undefined {
     let wanted: 'shared' | undefined
     for (const [, { filter, group, fromPosition = 0 }] of this) {
       if (fromPosition > position || !topicMatches(filter, topic)) continue

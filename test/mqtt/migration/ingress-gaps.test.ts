@@ -2,6 +2,8 @@ import assert from 'node:assert/strict'
 import { limits } from '../../../core/limits.ts'
 import { IngressGaps } from '../../../src/mqtt/migration/ingress-gaps.ts'
 import { Session } from '../../../src/mqtt/session/session.ts'
+import { ACCEPT_TIMEOUT_MS, MigrationCluster, textsOf } from '../../support/migration-cluster.ts'
+import type { MemoryClient } from '../support/memory-stream.ts'
 import { MqttHarness } from '../support/mqtt-harness.ts'
 
 const at = (incarnation: number, number: number): { incarnation: number; number: number } => ({
@@ -64,4 +66,44 @@ describe('a migrated session that receives a message it had missed', () => {
     assert.deepEqual([session.history.gaps, session.queuedCount], [undefined, 1])
     assert.equal(harness.journal.appended, before + 1)
   })
+})
+
+describe('a session that unsubscribes, subscribes again and migrates while its first tail is open', () => {
+  for (const when of ['before', 'after'])
+    it(`receives no older message after a newer one, if the older one passed its second owner ${when} the session arrived`, async () => {
+      const cluster = new MigrationCluster()
+      const [a, b, c, sender] = await cluster.start(['a', 'b', 'c', 'sender'])
+      assert.ok(a && b && c && sender)
+      const subscribe = async (client: MemoryClient): Promise<void> => {
+        await cluster.advance(20)
+        client.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 't', qos: 1 }] })
+        await cluster.advance(100)
+      }
+      const publishOlder = async (): Promise<void> => {
+        sender.publish('t', 'older', 1)
+        await cluster.advance(ACCEPT_TIMEOUT_MS + 100)
+      }
+      await subscribe(a.dial('x'))
+      for (const node of [b, c]) await subscribe(cluster.acknowledging(node.dial(`on-${node.nodeId}`)))
+      sender.gate.hold('a') // keeps a's migration tail open
+      sender.gate.hold('c')
+
+      if (when === 'before') await publishOlder()
+      const second = cluster.acknowledging(b.dial('x'))
+      await cluster.advance(100)
+      second.send({ cmd: 'unsubscribe', messageId: 2, unsubscriptions: ['t'] })
+      await cluster.advance(100)
+      if (when === 'after') await publishOlder()
+      await subscribe(second)
+      sender.publish('t', 'newer', 1)
+      await cluster.advance(100)
+
+      const third = cluster.acknowledging(c.dial('x'))
+      await cluster.advance(500)
+      sender.gate.release('c')
+      await cluster.advance(500)
+      sender.gate.release('a')
+      await cluster.advance(5000)
+      assert.deepEqual([...textsOf(second), ...textsOf(third)], ['newer'])
+    })
 })
