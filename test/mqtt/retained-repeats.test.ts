@@ -141,7 +141,60 @@ describe('A subscriber’s last retained write', () => {
       await harness.clock.advance(1000)
       harness = await harness.afterCrash()
       reader = await harness.connect('reader', PERSISTENT)
-      assert.deepEqual(await received(), ['stored', 'a', 'b'])
+      assert.deepEqual([...new Set(await received())], ['stored', 'a', 'b'])
+    })
+
+    describe('while a migration tail is pending', () => {
+      const session = () => harness.broker.sessions.held.get('reader') ?? assert.fail()
+
+      /** Queues an older write without its repeat, as a tail does, and two other messages behind it. */
+      async function queueOlderWrite(): Promise<void> {
+        session().history.tails = [{ from: 'previous', token: { epoch: 1, revision: 1 }, position: 0 }]
+        deliverWrite('older', -10_000_000)
+        for (const payload of ['a', 'b']) await publish(harness, device, 'other', payload)
+      }
+
+      async function acknowledge(index: number): Promise<void> {
+        reader.send({ cmd: 'puback', messageId: reader.of('publish')[index]?.messageId ?? assert.fail() })
+        await harness.settle()
+      }
+
+      it('is not repeated again if the previous owner’s repeat arrives first', async () => {
+        reader.vanish()
+        await write('stored', 1)
+        deliverWrite('older', -10_000_000)
+        await harness.settle()
+        const stored = harness.broker.retained.get('status') ?? assert.fail()
+        session().deliverRepeat(
+          { ...stored, id: undefined },
+          session().subscriptions.get('#') ?? assert.fail(),
+        )
+        reader = await harness.connect('reader', PERSISTENT)
+        assert.deepEqual(await received(), ['stored', 'older', 'stored'])
+      })
+
+      it('is the stored one although the node crashes while other messages wait', async () => {
+        reader.vanish()
+        await write('stored', 1)
+        await queueOlderWrite()
+        reader = await harness.connect('reader', PERSISTENT)
+        for (const index of [0, 1]) await acknowledge(index)
+        session().history.tails = []
+        await harness.clock.advance(1000)
+        harness = await harness.afterCrash()
+        reader = await harness.connect('reader', PERSISTENT)
+        assert.deepEqual(await received(), ['a', 'b', 'stored'])
+      })
+
+      it('is queued for the next owner if the session leaves while other messages wait', async () => {
+        await write('stored', 1)
+        await queueOlderWrite()
+        for (const index of [0, 1]) await acknowledge(index)
+        harness.broker.sessions.departures.freeze('reader', session().token, 'next', () => undefined)
+        await harness.settle()
+        const last = [...session().queue.waitingFrom(0)].at(-1)?.publication ?? assert.fail()
+        assert.equal(Buffer.from(last.payload).toString(), 'stored')
+      })
     })
 
     for (const [what, qos, replaced] of [

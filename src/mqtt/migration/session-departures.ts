@@ -39,7 +39,7 @@ interface DepartureComponents extends SessionComponents {
 
 type DepartureServices = Pick<
   MqttServices,
-  'journal' | 'forwarder' | 'router' | 'barrier' | 'reader' | 'logger'
+  'journal' | 'forwarder' | 'router' | 'barrier' | 'reader' | 'repeats' | 'logger'
 >
 
 export class SessionDepartures implements DepartingSessions {
@@ -89,6 +89,7 @@ export class SessionDepartures implements DepartingSessions {
       session.isClaimed = false
       session.token = token
       this.#stillRouted.add(session)
+      this.#services.repeats.caughtUp(session)
     } else if (session.departure.to !== to) return 'busy'
     this.#prepareSnapshot(session, session.departure, done)
     return 'frozen'

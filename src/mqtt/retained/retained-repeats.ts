@@ -3,14 +3,17 @@
  *
  * Invariant: a write that is stored but whose forward may still arrive is not repeated, because it would overtake messages that are in order.
  */
+import { evictOldest } from '../../../core/collections/evict-oldest.ts'
 import { subscriptionsIn } from '../../../core/merged-match.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { RetainedEntry, TopicSet } from '../../../core/ports/retained.ts'
 import type { LocalMatch } from '../../../core/ports/routing.ts'
-import type { Publication } from '../../../core/publication.ts'
+import type { Publication, RetainedStamp } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { queuedStampOf } from '../../../core/retained/queued-stamp.ts'
 import type { MqttServices } from '../mqtt-services.ts'
+import type { QueuedMessage } from '../session/delivery-queue.ts'
+import type { IdentifiedCopy } from '../session/session-client.ts'
 import { Session } from '../session/session.ts'
 import type { Recipient, RepeatPort } from './repeat-port.ts'
 import type { RetainedMessages } from './retained-messages.ts'
@@ -18,6 +21,8 @@ import { StoredWrites } from './stored-writes.ts'
 
 /** The delay of a flush round, and the margin for the difference between two nodes' clocks. */
 const FLUSH_DELAY_MS = 1000
+/** Per session, until its queue has been sent. */
+const SENT_TOPICS_MAX = 1024
 
 type RepeatServices = Pick<MqttServices, 'clock' | 'timeline' | 'index' | 'forwarder' | 'stats'>
 
@@ -33,8 +38,8 @@ export class RetainedRepeats implements RepeatPort {
   readonly #stored: StoredWrites
   /** The topics on which a session's queue has sent an outdated write. The stored one usually follows in the queue. */
   readonly #outdated = new Map<Recipient, TopicSet>()
-  /** The topics whose stored write a session has sent during a migration, so that it cannot follow an outdated one. */
-  readonly #sentStored = new Map<Recipient, Set<string>>()
+  /** The topics on which the last write that a session's queue has sent is the stored one, with the `copyKey` of that message. */
+  readonly #sentStored = new Map<Recipient, Map<string, string>>()
   /** The sessions that get a topic's stored write once it has been read. */
   readonly #due = new Map<string, Set<Recipient>>()
   /** The topics whose stored write has arrived in a batch or through anti-entropy, and whose forward may still follow. */
@@ -75,19 +80,26 @@ export class RetainedRepeats implements RepeatPort {
       this.#repeat(session, write.topic)
   }
 
-  sentFromQueue(session: Recipient, message: Publication, hasTails: boolean): void {
+  sentFromQueue(session: Recipient, message: Publication, copy: IdentifiedCopy): void {
     const stamp = queuedStampOf(message)
     if (stamp === undefined) return
     const write = stamp === message.stamp ? (message as RetainedEntry) : { ...message, stamp }
     const isCurrent = this.#stored.isCurrent(write)
     if (isCurrent) this.#stored.noteQueued(write, session)
     if (isCurrent || this.#stored.hasSameContent(write)) this.#settle(session, write.topic)
-    // A repeat that is queued now survives a crash or a further migration.
-    else if (this.#sentStored.get(session)?.has(write.topic) === true && hasSentUpToHold(session))
-      this.#repeat(session, write.topic)
+    // The stored write cannot follow any more. A repeat that is queued now survives a crash.
+    else if (this.#sentStored.get(session)?.has(write.topic) === true) this.#repeat(session, write.topic)
     else this.#repeatWhenCaughtUp(session, write.topic)
-    if (isCurrent && hasTails)
-      this.#sentStored.set(session, (this.#sentStored.get(session) ?? new Set()).add(write.topic))
+    if (!isCurrent) return
+    const sent = this.#sentStored.get(session) ?? new Map<string, string>()
+    this.#sentStored.set(session, sent.set(write.topic, copyKey(stamp, copy)))
+    evictOldest(sent, SENT_TOPICS_MAX)
+  }
+
+  isNeedless(session: Recipient, message: QueuedMessage, write: Publication): boolean {
+    if (write.id !== undefined || message.retain || message.duplicate || message.qos === 2) return false
+    const stamp = queuedStampOf(write)
+    return stamp !== undefined && this.#sentStored.get(session)?.get(write.topic) === copyKey(stamp, message)
   }
 
   isOutdated(write: RetainedEntry): boolean {
@@ -138,6 +150,7 @@ export class RetainedRepeats implements RepeatPort {
   /** Deferred, so that one repeat follows all older writes of an event loop turn. */
   #repeat(session: Recipient, topic: string): void {
     const { clock } = this.#services
+    this.#sentStored.get(session)?.delete(topic)
     if (this.#awaited.has(topic)) return void this.#postpone(topic).sessions.add(session)
     const due = this.#due.get(topic)
     if (due !== undefined) return void due.add(session)
@@ -160,7 +173,7 @@ export class RetainedRepeats implements RepeatPort {
       const isOwn = this.#retained.publishedBy(session.clientId)(write)
       const message = isOwn ? { ...write, publisher: session.clientId } : write
       // A repeat must not displace a message. One that an empty queue cannot take is given up.
-      if (canTake(session, write) && session.hasRoom && session.hasRoomFor(write)) {
+      if ((session.isConnected || write.qos > 0) && session.hasRoom && session.hasRoomFor(write)) {
         if (session.deliverRepeat(message, match)) stats.retainedRepeated++
       } else if (session.queuedCount > 0 || !session.isConnected) this.#repeatWhenCaughtUp(session, topic)
     }
@@ -209,14 +222,9 @@ export class RetainedRepeats implements RepeatPort {
   }
 }
 
-/** A migrating session's new owner makes its own repeats. */
-function canTake(session: Session, { qos }: Publication): boolean {
-  return session.isConnected || (qos > 0 && session.departure === undefined)
-}
-
-/** Until then, a repeat that the previous owner has queued may follow. */
-function hasSentUpToHold(session: Recipient): boolean {
-  return session instanceof Session && session.queue.firstWaiting >= session.queue.holdFrom
+/** Identifies a write, and the subscriptions for which a copy of it is sent. */
+function copyKey({ time, origin }: RetainedStamp, { subscriptionIdentifiers = [] }: IdentifiedCopy): string {
+  return `${time} ${origin} ${subscriptionIdentifiers.join()}`
 }
 
 function wasSubscribedAt(match: LocalMatch, atMs: number): boolean {

@@ -64,7 +64,7 @@ export abstract class SessionSending extends SessionQueue {
         this.sendQos0(publication, match, keepsRetain(publication, match)) &&
         match.group === undefined
       )
-        this.services.repeats.sentFromQueue(this, publication, this.tails.length > 0)
+        this.services.repeats.sentFromQueue(this, publication, match)
     }
     client.waitingQos0 = undefined
   }
@@ -174,13 +174,15 @@ export abstract class SessionSending extends SessionQueue {
         // Drop it [MQTT-3.3.2-5], unless it is a retransmission to a client [MQTT-4.3.3-7]. A durable queue always sends a new PUBLISH.
         this.countDrop('droppedExpired')
         this.forget(queue.dropNext())
+      } else if (this.services.repeats.isNeedless(this, message, publication)) {
+        this.forget(queue.dropNext())
       } else if (this.services.overlaps.copyCount(message) > 1) {
         this.services.journal.atomically(() => this.#replaceWithCopies(message, publication))
       } else if (client.sendAcknowledged(message, publication)) {
         queue.markSent()
         this.services.stats.publishesSent++
         if (this.isClient && message.target === undefined)
-          this.services.repeats.sentFromQueue(this, publication, this.tails.length > 0)
+          this.services.repeats.sentFromQueue(this, publication, message)
       } else {
         this.countDrop('droppedTooLarge')
         this.forget(queue.dropNext())
