@@ -3,7 +3,8 @@
  * against wills (PROTOCOL 11.7), and an outdated write is recognized when it is sent (10.13).
  *
  * The stamp takes the place of `publisher`, which a queued message no longer needs and which every release stores and migrates unchanged.
- * Format: NUL, which no client id contains [MQTT-1.5.4-2], `@`, and the time and origin in decimal, separated by a comma.
+ * Format: NUL, which no client id contains [MQTT-1.5.4-2], `@`, and the time and origin in decimal, separated by a comma. `,r` follows
+ * for a repeat.
  */
 import { decimal } from '../decimal.ts'
 import type { QueuedRecord } from '../ports/storage/session-journal.ts'
@@ -11,6 +12,7 @@ import type { Publication, RetainedStamp } from '../publication.ts'
 import { publisherForKey } from '../shared-members.ts'
 
 const MARK = '\u0000@'
+const REPEAT_MARK = ',r'
 
 /** Returns the publication to serialize. A shared-subscription message keeps its `sticky` key instead. */
 export function withQueuedStamp({
@@ -21,7 +23,17 @@ export function withQueuedStamp({
   if (target !== undefined && publisher === '' && publisherKey !== 0)
     return { ...publication, publisher: publisherForKey(publisherKey) }
   if (stamp === undefined || target !== undefined) return publication
-  return { ...publication, publisher: `${MARK}${decimal(stamp.time)},${decimal(stamp.origin)}` }
+  const suffix = publication.isRepeat === true ? REPEAT_MARK : ''
+  return { ...publication, publisher: `${MARK}${decimal(stamp.time)},${decimal(stamp.origin)}${suffix}` }
+}
+
+/** A repeat has no id, with which a migrated session would drop it as a duplicate. */
+export function repeatOf(write: Publication): Publication {
+  return { ...write, id: undefined, isRepeat: true }
+}
+
+export function isQueuedRepeat({ isRepeat, publisher }: Publication): boolean {
+  return isRepeat === true || (publisher.startsWith(MARK) && publisher.endsWith(REPEAT_MARK))
 }
 
 export function queuedStampOf({ stamp, publisher }: Publication): RetainedStamp | undefined {

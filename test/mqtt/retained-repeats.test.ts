@@ -1,15 +1,23 @@
 import assert from 'node:assert/strict'
+import { mock } from 'node:test'
 import { generate } from 'mqtt-packet'
+import { timeOfWallMs } from '../../core/hybrid-clock.ts'
 import { limits } from '../../core/limits.ts'
 import type { RetainedEntry } from '../../core/ports/retained.ts'
 import type { MessageId } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
+import { repeatOf, withQueuedStamp } from '../../core/retained/queued-stamp.ts'
 import { withoutPayload } from '../../core/retained/retained-entry.ts'
 import type { SimClient } from '../../sim/clients/sim-client.ts'
 import { ClusterWorld } from '../node/support/cluster-world.ts'
 import type { MemoryClient } from './support/memory-stream.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'
 import { payloadsOf, PERSISTENT, publish, receiveAll } from './support/subscriber.ts'
+
+function entryOf(text: string, qos: QoS, time: number): RetainedEntry {
+  const message = { topic: 'status', payload: Buffer.from(text), qos, retain: true, publisher: '' }
+  return { ...message, properties: undefined, expiresAtMs: undefined, stamp: { time, origin: 1 } }
+}
 
 describe('A subscriber’s last retained write', () => {
   describe('on one node', () => {
@@ -147,9 +155,13 @@ describe('A subscriber’s last retained write', () => {
     describe('while a migration tail is pending', () => {
       const session = () => harness.broker.sessions.held.get('reader') ?? assert.fail()
 
+      function openTail(): void {
+        session().history.tails = [{ from: 'previous', token: { epoch: 1, revision: 1 }, position: 0 }]
+      }
+
       /** Queues an older write without its repeat, as a tail does, and two other messages behind it. */
       async function queueOlderWrite(): Promise<void> {
-        session().history.tails = [{ from: 'previous', token: { epoch: 1, revision: 1 }, position: 0 }]
+        openTail()
         deliverWrite('older', -10_000_000)
         for (const payload of ['a', 'b']) await publish(harness, device, 'other', payload)
       }
@@ -165,12 +177,45 @@ describe('A subscriber’s last retained write', () => {
         deliverWrite('older', -10_000_000)
         await harness.settle()
         const stored = harness.broker.retained.get('status') ?? assert.fail()
-        session().deliverRepeat(
-          { ...stored, id: undefined },
-          session().subscriptions.get('#') ?? assert.fail(),
-        )
+        session().deliverRepeat(repeatOf(stored), session().subscriptions.get('#') ?? assert.fail())
         reader = await harness.connect('reader', PERSISTENT)
         assert.deepEqual(await received(), ['stored', 'older', 'stored'])
+      })
+
+      /** Queues the stored write as a repeat from the previous owner. */
+      function addRepeat(write = harness.broker.retained.get('status') ?? assert.fail()): void {
+        const position = session().queue.nextPosition
+        const queued = { position, qos: 1, retain: false, subscriptionIdentifiers: [] } as const
+        session().addTail({ ...queued, publication: withQueuedStamp({ publication: repeatOf(write) }) })
+        session().pump()
+      }
+
+      it('is not repeated again if the previous owner’s repeat arrives after the queue has been sent', async () => {
+        openTail()
+        await write('stored', 1)
+        await received()
+        addRepeat()
+        assert.deepEqual(await received(), ['stored'])
+      })
+
+      it('is not followed by an outdated repeat', async () => {
+        openTail()
+        await write('first', 1)
+        const first = harness.broker.retained.get('status')
+        await write('second', 1)
+        addRepeat(first)
+        assert.deepEqual(await received(), ['first', 'second'])
+      })
+
+      it('is not repeated ahead of the messages that the tail may still bring', async () => {
+        const { retained } = harness.broker
+        await publish(harness, device, 'other', 'in flight')
+        await queueOlderWrite()
+        retained.apply(entryOf('stored', 1, retained.hybridClock.next()))
+        assert.deepEqual(await received(), ['in flight', 'older', 'a', 'b'])
+        session().history.tails = []
+        session().pump()
+        assert.equal((await received()).at(-1), 'stored')
       })
 
       it('is the stored one although the node crashes while other messages wait', async () => {
@@ -203,11 +248,7 @@ describe('A subscriber’s last retained write', () => {
     ] as const)
       it(`is a write that was stored again over ${what}`, async () => {
         const { retained, sessions } = harness.broker
-        const entry = (): RetainedEntry => ({
-          ...{ topic: 'status', payload: Buffer.from('again'), qos: 2, retain: true, publisher: '' },
-          ...{ properties: undefined, expiresAtMs: undefined },
-          stamp: { time: retained.hybridClock.next(), origin: 1 },
-        })
+        const entry = (): RetainedEntry => entryOf('again', 2, retained.hybridClock.next())
         await harness.subscribe(reader, '#', qos)
         retained.apply(replaced(entry()))
         const again = { ...entry(), isStoredAgain: true } as const
@@ -219,11 +260,7 @@ describe('A subscriber’s last retained write', () => {
 
     it('is repeated only to the subscriber that has received an older one while the forward was awaited', async () => {
       const { retained, sessions } = harness.broker
-      const entry: RetainedEntry = {
-        ...{ topic: 'status', payload: Buffer.from('stored'), qos: 1, retain: true, publisher: '' },
-        ...{ properties: undefined, expiresAtMs: undefined },
-        stamp: { time: retained.hybridClock.next(), origin: 1 },
-      }
+      const entry = entryOf('stored', 1, retained.hybridClock.next())
       retained.apply(entry)
       const session = sessions.held.get('reader') ?? assert.fail()
       Object.assign(harness.forwarder, { whenFlushed: (onProgress: (offline: []) => void) => onProgress([]) })
@@ -235,6 +272,33 @@ describe('A subscriber’s last retained write', () => {
       await harness.clock.advance(5000)
       assert.deepEqual(await received(), ['older', 'stored'])
       assert.deepEqual(payloadsOf(await receiveAll(harness, newcomer)), ['stored'])
+    })
+
+    it('is a deletion that is stored while the payload for a repeat is being read', async () => {
+      const { retained } = harness.broker
+      await write('stored', 1)
+      await received()
+      const reads = mock.method(retained, 'complete', () => undefined)
+      deliverWrite('older', -10_000_000)
+      await harness.settle()
+      reads.mock.restore()
+      retained.apply(entryOf('', 1, retained.hybridClock.next()))
+      retained.complete('status', reads.mock.calls[0]?.arguments[1] ?? assert.fail())
+      assert.deepEqual(await received(), ['stored', 'older', ''])
+    })
+
+    it('is not repeated when it is stored after its forward was delivered but rejected as too far ahead', async () => {
+      const { retained, sessions } = harness.broker
+      Object.assign(harness.forwarder, { whenFlushed: (onProgress: (offline: []) => void) => onProgress([]) })
+      await harness.clock.advance(1000)
+      const entry = entryOf('early', 0, timeOfWallMs(harness.clock.wallNow() + 600))
+      assert.equal(retained.applyForwarded(entry), false)
+      const session = sessions.held.get('reader') ?? assert.fail()
+      session.deliver(entry, session.subscriptions.get('#') ?? assert.fail())
+      await harness.clock.advance(1000)
+      assert.equal(retained.applyUnrouted(entry), true)
+      await harness.clock.advance(5000)
+      assert.deepEqual(await received(), ['early'])
     })
 
     it('is not repeated if it follows in the queue', async () => {

@@ -89,7 +89,7 @@ export class SessionDepartures implements DepartingSessions {
       session.isClaimed = false
       session.token = token
       this.#stillRouted.add(session)
-      this.#services.repeats.caughtUp(session)
+      this.#services.repeats.flush(session)
     } else if (session.departure.to !== to) return 'busy'
     this.#prepareSnapshot(session, session.departure, done)
     return 'frozen'

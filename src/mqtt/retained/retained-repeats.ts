@@ -10,9 +10,9 @@ import type { RetainedEntry, TopicSet } from '../../../core/ports/retained.ts'
 import type { LocalMatch } from '../../../core/ports/routing.ts'
 import type { Publication, RetainedStamp } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
-import { queuedStampOf } from '../../../core/retained/queued-stamp.ts'
+import { isQueuedRepeat, queuedStampOf, repeatOf } from '../../../core/retained/queued-stamp.ts'
+import { compareStamps } from '../../../core/retained/retained-entry.ts'
 import type { MqttServices } from '../mqtt-services.ts'
-import type { QueuedMessage } from '../session/delivery-queue.ts'
 import type { IdentifiedCopy } from '../session/session-client.ts'
 import { Session } from '../session/session.ts'
 import type { Recipient, RepeatPort } from './repeat-port.ts'
@@ -21,7 +21,7 @@ import { StoredWrites } from './stored-writes.ts'
 
 /** The delay of a flush round, and the margin for the difference between two nodes' clocks. */
 const FLUSH_DELAY_MS = 1000
-/** Per session, until its queue has been sent. */
+/** For each record of sent writes. A repeat on a topic that has been evicted is sent even if it is needless. */
 const SENT_TOPICS_MAX = 1024
 
 type RepeatServices = Pick<MqttServices, 'clock' | 'timeline' | 'index' | 'forwarder' | 'stats'>
@@ -32,20 +32,26 @@ interface Postponed {
   lostAtMs: number
 }
 
+interface SentWrite extends IdentifiedCopy {
+  readonly stamp: RetainedStamp
+}
+
 export class RetainedRepeats implements RepeatPort {
   readonly #services: RepeatServices
   readonly #retained: RetainedMessages
   readonly #stored: StoredWrites
   /** The topics on which a session's queue has sent an outdated write. The stored one usually follows in the queue. */
   readonly #outdated = new Map<Recipient, TopicSet>()
-  /** The topics on which the last write that a session's queue has sent is the stored one, with the `copyKey` of that message. */
-  readonly #sentStored = new Map<Recipient, Map<string, string>>()
+  /** By topic, the write that a session has sent last. Kept until its queue has been sent and its migration tails have ended. */
+  readonly #lastSent = new Map<Recipient, Map<string, SentWrite>>()
   /** The sessions that get a topic's stored write once it has been read. */
   readonly #due = new Map<string, Set<Recipient>>()
   /** The topics whose stored write has arrived in a batch or through anti-entropy, and whose forward may still follow. */
   readonly #awaited: TopicSet
   /** The repeats of awaited topics that are due if no forward comes. */
   readonly #postponed = new Map<string, Postponed>()
+  /** The topics with a forward that was delivered but not stored, because its stamp was too far ahead. Anti-entropy brings it again. */
+  readonly #unstored = new Set<string>()
   /** Set from the scheduling of a flush round until the members have responded. */
   #flush: Timer | undefined
   #isStopped = false
@@ -62,14 +68,21 @@ export class RetainedRepeats implements RepeatPort {
     this.#flush?.cancel()
   }
 
-  delivered(session: Recipient, write: RetainedEntry, mayBeReordered: boolean): void {
+  delivered(session: Recipient, write: RetainedEntry, copy: IdentifiedCopy, isSent: boolean): void {
     const { topic } = write
+    if (isSent && (hasTails(session) || this.awaitsCatchUp(session))) this.#noteSent(session, write, copy)
+    if (write.qos === 0 && this.#retained.hybridClock.isAhead(write.stamp.time))
+      evictOldest(this.#unstored.add(topic), SENT_TOPICS_MAX)
+    else if (this.#unstored.size > 0 && !this.isOutdated(write)) this.#unstored.delete(topic)
     if (this.#stored.isCurrent(write)) {
       this.#settle(session, topic)
       if (this.#awaited.size > 0 && this.#awaited.delete(topic)) this.#postponed.delete(topic)
     } else if (this.#stored.hasSameContent(write)) this.#settle(session, topic)
-    // Otherwise the write is reported again when it is sent. A repeat that is queued now survives a crash or migration.
-    else if (!mayBeReordered && (session.isConnected || this.#stored.latestOf(topic)?.qos !== 0))
+    // A repeat that is queued now survives a crash. A write that a tail can still move is reported again when it is sent.
+    else if (
+      (isSent || !hasTails(session)) &&
+      (session.isConnected || this.#stored.latestOf(topic)?.qos !== 0)
+    )
       this.#repeat(session, topic)
   }
 
@@ -84,22 +97,22 @@ export class RetainedRepeats implements RepeatPort {
     const stamp = queuedStampOf(message)
     if (stamp === undefined) return
     const write = stamp === message.stamp ? (message as RetainedEntry) : { ...message, stamp }
+    const previous = this.#lastSent.get(session)?.get(write.topic)
+    this.#noteSent(session, write, copy)
     const isCurrent = this.#stored.isCurrent(write)
     if (isCurrent) this.#stored.noteQueued(write, session)
     if (isCurrent || this.#stored.hasSameContent(write)) this.#settle(session, write.topic)
     // The stored write cannot follow any more. A repeat that is queued now survives a crash.
-    else if (this.#sentStored.get(session)?.has(write.topic) === true) this.#repeat(session, write.topic)
+    else if (previous !== undefined && this.#stored.isCurrent({ ...write, stamp: previous.stamp }))
+      this.#repeat(session, write.topic)
     else this.#repeatWhenCaughtUp(session, write.topic)
-    if (!isCurrent) return
-    const sent = this.#sentStored.get(session) ?? new Map<string, string>()
-    this.#sentStored.set(session, sent.set(write.topic, copyKey(stamp, copy)))
-    evictOldest(sent, SENT_TOPICS_MAX)
   }
 
-  isNeedless(session: Recipient, message: QueuedMessage, write: Publication): boolean {
-    if (write.id !== undefined || message.retain || message.duplicate || message.qos === 2) return false
-    const stamp = queuedStampOf(write)
-    return stamp !== undefined && this.#sentStored.get(session)?.get(write.topic) === copyKey(stamp, message)
+  isNeedless(session: Recipient, message: Publication, copy: IdentifiedCopy): boolean {
+    const last = isQueuedRepeat(message) ? this.#lastSent.get(session)?.get(message.topic) : undefined
+    const stamp = last && queuedStampOf(message)
+    if (last === undefined || stamp === undefined || compareStamps(stamp, last.stamp) > 0) return false
+    return last.subscriptionIdentifiers.join() === copy.subscriptionIdentifiers.join()
   }
 
   isOutdated(write: RetainedEntry): boolean {
@@ -107,10 +120,19 @@ export class RetainedRepeats implements RepeatPort {
   }
 
   awaitsCatchUp(session: Recipient): boolean {
-    return (this.#outdated.size > 0 && this.#outdated.has(session)) || this.#sentStored.has(session)
+    return (this.#outdated.size > 0 && this.#outdated.has(session)) || this.#lastSent.has(session)
   }
 
+  /** A tail may still bring the stored write after older messages, which a repeat must not overtake. It brings none at QoS 0. */
   caughtUp(session: Recipient): void {
+    if (!hasTails(session)) return this.flush(session)
+    const topics = this.#outdated.get(session)
+    for (const topic of [...(topics ?? [])])
+      if (this.#stored.latestOf(topic)?.qos === 0 && topics?.delete(topic) === true)
+        this.#repeat(session, topic)
+  }
+
+  flush(session: Recipient): void {
     for (const topic of this.#outdated.get(session) ?? []) this.#repeat(session, topic)
     this.forget(session)
   }
@@ -118,13 +140,13 @@ export class RetainedRepeats implements RepeatPort {
   forget(session: Recipient): void {
     this.#outdated.get(session)?.clear()
     this.#outdated.delete(session)
-    this.#sentStored.delete(session)
+    this.#lastSent.delete(session)
   }
 
   /** Call for a write that was stored without being routed, with a match that its publisher's node may have known. */
   expectForward({ topic, qos }: RetainedEntry, match: LocalMatch, publishedAtMs: number): void {
     // The forward of a QoS 0 write is lost with its link.
-    const mayBeLost = qos === 0 && wasSubscribedAt(match, publishedAtMs)
+    const mayBeLost = qos === 0 && !this.#unstored.has(topic) && wasSubscribedAt(match, publishedAtMs)
     if (qos === 0 && !match.subscriber.isConnected) return
     if (mayBeLost) {
       const postponed = this.#postpone(topic)
@@ -134,9 +156,15 @@ export class RetainedRepeats implements RepeatPort {
     this.#scheduleFlush()
   }
 
+  #noteSent(session: Recipient, { topic, stamp }: RetainedEntry, copy: IdentifiedCopy): void {
+    const sent = this.#lastSent.get(session) ?? new Map<string, SentWrite>()
+    sent.set(topic, { stamp, subscriptionIdentifiers: copy.subscriptionIdentifiers })
+    evictOldest(sent, SENT_TOPICS_MAX)
+    this.#lastSent.set(session, sent)
+  }
+
   #settle(session: Recipient, topic: string): void {
     if (this.#outdated.size > 0) this.#outdated.get(session)?.delete(topic)
-    if (this.#sentStored.size > 0) this.#sentStored.get(session)?.delete(topic)
     if (this.#due.size > 0) this.#due.get(topic)?.delete(session)
     if (this.#postponed.size > 0) this.#postponed.get(topic)?.sessions.delete(session)
   }
@@ -150,13 +178,12 @@ export class RetainedRepeats implements RepeatPort {
   /** Deferred, so that one repeat follows all older writes of an event loop turn. */
   #repeat(session: Recipient, topic: string): void {
     const { clock } = this.#services
-    this.#sentStored.get(session)?.delete(topic)
     if (this.#awaited.has(topic)) return void this.#postpone(topic).sessions.add(session)
     const due = this.#due.get(topic)
     if (due !== undefined) return void due.add(session)
     this.#due.set(topic, new Set([session]))
     clock.defer(() => {
-      if (!this.#isStopped) this.#stored.read(topic, write => this.#deliver(topic, write))
+      if (!this.#isStopped) this.#stored.read(topic, write => this.#deliver(topic, write && repeatOf(write)))
     })
   }
 
@@ -212,6 +239,7 @@ export class RetainedRepeats implements RepeatPort {
         const postponed = this.#postponed.get(topic)
         this.#awaited.delete(topic)
         this.#postponed.delete(topic)
+        this.#unstored.delete(topic)
         if (postponed === undefined) continue
         for (const session of postponed.sessions) this.#repeat(session, topic)
         for (const match of index.match(topic, false))
@@ -222,9 +250,8 @@ export class RetainedRepeats implements RepeatPort {
   }
 }
 
-/** Identifies a write, and the subscriptions for which a copy of it is sent. */
-function copyKey({ time, origin }: RetainedStamp, { subscriptionIdentifiers = [] }: IdentifiedCopy): string {
-  return `${time} ${origin} ${subscriptionIdentifiers.join()}`
+function hasTails({ tails }: Recipient): boolean {
+  return tails !== undefined && tails.length > 0
 }
 
 function wasSubscribedAt(match: LocalMatch, atMs: number): boolean {

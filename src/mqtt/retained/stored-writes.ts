@@ -39,8 +39,7 @@ export class StoredWrites {
     if (latest !== undefined && compareStamps(stamp, latest.stamp) <= 0)
       return void this.#ahead.get(topic)?.sentBy.add(session)
     if (this.#ahead.size === 0) this.#clock.schedule(AHEAD_MS, () => this.#ahead.clear())
-    // With its id, a repeat would be dropped as a duplicate.
-    this.#ahead.set(topic, { write: { ...write, id: undefined }, sentBy: new Set([session]) })
+    this.#ahead.set(topic, { write, sentBy: new Set([session]) })
   }
 
   /** True for a write that only other sessions have brought along. This one will get its forward. */
@@ -93,6 +92,9 @@ export class StoredWrites {
     // A stamp from a wrong clock is about to be corrected.
     if (entry === undefined || sharing?.mayBeAhead(entry) === true) return done(undefined)
     const take = (whole: Publication | undefined): void => {
+      // `complete` finds nothing if a deletion has been stored during the read.
+      const isReplaced = compareStamps((this.latestOf(entry.topic) ?? entry).stamp, entry.stamp) > 0
+      if (whole === undefined && isReplaced) return this.read(entry.topic, done)
       const isExpired = (whole?.expiresAtMs ?? Infinity) <= this.#timeline.now()
       done(whole !== undefined && !isExpired && this.isCurrent(whole as RetainedEntry) ? whole : undefined)
     }

@@ -10,6 +10,7 @@ import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { LocalMatch } from '../../../core/ports/routing.ts'
 import { isWillId, queuedBytes, type Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
+import { repeatOf } from '../../../core/retained/queued-stamp.ts'
 import type { HeldMessage } from './held-messages.ts'
 import { hasWindowSpace } from './inflight-windows.ts'
 import type { SessionClient } from './session-client.ts'
@@ -102,17 +103,14 @@ export abstract class SessionDelivery extends SessionSending {
     retained?.beforeLive(publication)
     if (client !== undefined && publication.stamp === undefined)
       (client.liveTopics ??= LiveTopics.unknown).add(publication.topic)
+    const qos = qosOf(publication, match)
     const isTaken =
-      qosOf(publication, match) > 0
+      qos > 0
         ? this.#enqueue(publication, match, keepsRetain(publication, match))
         : this.sendQos0InOrder(publication, match)
     if (isTaken) retained?.afterLive(publication, heldAt)
     if (isTaken && publication.stamp !== undefined && match.group === undefined && this.isClient)
-      this.services.repeats.delivered(
-        this,
-        publication as RetainedEntry,
-        this.mayReorderLast(qosOf(publication, match)),
-      )
+      this.services.repeats.delivered(this, publication as RetainedEntry, match, this.hasSentLast(qos))
   }
 
   /**
@@ -135,8 +133,8 @@ export abstract class SessionDelivery extends SessionSending {
     const { repeats } = this.services
     const write = publication as RetainedEntry
     if (this.departure === undefined) repeats.skipped(this, write, match.qos)
-    // The new owner may never see this write, so the repeat goes into the migration tail. With its id, it would be dropped as a duplicate.
-    else if (!repeats.isOutdated(write)) this.deliverRepeat({ ...write, id: undefined }, match)
+    // The new owner may never see this write, so the repeat goes into the migration tail.
+    else if (!repeats.isOutdated(write)) this.deliverRepeat(repeatOf(write), match)
   }
 
   /**

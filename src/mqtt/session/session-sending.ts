@@ -59,6 +59,7 @@ export abstract class SessionSending extends SessionQueue {
       if (!isForced && (waiting.first.position > this.#firstUnsent || !client.canSendAcknowledged())) return
       const { publication, match } = waiting.shift() as HeldMessage
       if (!this.mayStillSend(publication, match.group)) continue
+      if (this.services.repeats.isNeedless(this, publication, match)) continue
       if (this.#isUnrepairable(publication, match)) this.countDrop('droppedExpired')
       else if (
         this.sendQos0(publication, match, keepsRetain(publication, match)) &&
@@ -124,10 +125,9 @@ export abstract class SessionSending extends SessionQueue {
     if (this.client !== undefined && this.existingQueue?.isLow === true) this.services.reader.read(this)
   }
 
-  /** True if the message that the session has just taken at this QoS is unsent, and a migration tail can still change its place. */
-  protected mayReorderLast(qos: QoS): boolean {
-    if (this.tails.length === 0) return false
-    return qos > 0 ? this.#firstUnsent < Infinity : this.attachedClient?.waitingQos0 !== undefined
+  /** True if the message that the session has just taken at this QoS has been sent. */
+  protected hasSentLast(qos: QoS): boolean {
+    return qos > 0 ? this.#firstUnsent === Infinity : this.attachedClient?.waitingQos0 === undefined
   }
 
   get #hasSentAll(): boolean {
@@ -174,7 +174,7 @@ export abstract class SessionSending extends SessionQueue {
         // Drop it [MQTT-3.3.2-5], unless it is a retransmission to a client [MQTT-4.3.3-7]. A durable queue always sends a new PUBLISH.
         this.countDrop('droppedExpired')
         this.forget(queue.dropNext())
-      } else if (this.services.repeats.isNeedless(this, message, publication)) {
+      } else if (!message.duplicate && this.services.repeats.isNeedless(this, publication, message)) {
         this.forget(queue.dropNext())
       } else if (this.services.overlaps.copyCount(message) > 1) {
         this.services.journal.atomically(() => this.#replaceWithCopies(message, publication))
