@@ -258,6 +258,16 @@ describe('A subscriber’s last retained write', () => {
         assert.deepEqual(await received(), ['again'])
       })
 
+    it('is not a resent write that has outlived the tombstone of its deletion', async () => {
+      const { retained, sessions } = harness.broker
+      const time = timeOfWallMs(harness.clock.wallNow() - retained.tombstoneTtlMs - 1000)
+      const resent = { ...entryOf('deleted', 2, time), isStoredAgain: true } as const
+      retained.apply(resent)
+      const session = sessions.held.get('reader') ?? assert.fail()
+      session.deliverIfMissed(resent, session.subscriptions.get('#') ?? assert.fail())
+      assert.deepEqual(await received(), [])
+    })
+
     it('is repeated only to the subscriber that has received an older one while the forward was awaited', async () => {
       const { retained, sessions } = harness.broker
       const entry = entryOf('stored', 1, retained.hybridClock.next())
