@@ -311,6 +311,20 @@ describe('A subscriber’s last retained write', () => {
       assert.deepEqual(await received(), ['early'])
     })
 
+    it('is one that anti-entropy stores after its forward and an older one were delivered but not stored', async () => {
+      Object.assign(harness.forwarder, { whenFlushed: (onProgress: (offline: []) => void) => onProgress([]) })
+      const { retained, sessions } = harness.broker
+      const session = sessions.held.get('reader') ?? assert.fail()
+      const [older, newer] = ['older', 'newer'].map(text => entryOf(text, 1, retained.hybridClock.next()))
+      await harness.clock.advance(1000)
+      for (const entry of [newer!, older!])
+        session.deliver(entry, session.subscriptions.get('#') ?? assert.fail())
+      await received()
+      retained.applyUnrouted(newer!)
+      await harness.clock.advance(5000)
+      assert.deepEqual(await received(), ['newer', 'older', 'newer'])
+    })
+
     it('is not repeated if it follows in the queue', async () => {
       reader.vanish()
       for (const payload of ['1', '2', '3']) await write(payload, 1)

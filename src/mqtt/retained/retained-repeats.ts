@@ -21,15 +21,16 @@ import { StoredWrites } from './stored-writes.ts'
 
 /** The delay of a flush round, and the margin for the difference between two nodes' clocks. */
 const FLUSH_DELAY_MS = 1000
-/** For each record of sent writes. A repeat on a topic that has been evicted is sent even if it is needless. */
+/** Per session. A repeat on a topic that has been evicted is sent even if it is needless. */
 const SENT_TOPICS_MAX = 1024
+const UNSTORED_TOPICS_MAX = 16_384
 
 type RepeatServices = Pick<MqttServices, 'clock' | 'timeline' | 'index' | 'forwarder' | 'stats'>
 
 interface Postponed {
   readonly sessions: Set<Recipient>
-  /** The monotonic time of a QoS 0 write whose forward may be lost. Every subscription from before then gets the repeat too. */
-  lostAtMs: number
+  /** The monotonic time of a write that subscribers may have missed. Every subscription from before then gets the repeat too. */
+  missedAtMs: number
 }
 
 interface SentWrite extends IdentifiedCopy {
@@ -50,8 +51,8 @@ export class RetainedRepeats implements RepeatPort {
   readonly #awaited: TopicSet
   /** The repeats of awaited topics that are due if no forward comes. */
   readonly #postponed = new Map<string, Postponed>()
-  /** The topics with a forward that was delivered but not stored, because its stamp was too far ahead. Anti-entropy brings it again. */
-  readonly #unstored = new Set<string>()
+  /** By topic, the last delivered write if this member has not stored it, as when it leaves that to anti-entropy (PROTOCOL 10.2). */
+  readonly #unstored = new Map<string, { readonly stamp: RetainedStamp; readonly deliveredAtMs: number }>()
   /** Set from the scheduling of a flush round until the members have responded. */
   #flush: Timer | undefined
   #isStopped = false
@@ -71,11 +72,9 @@ export class RetainedRepeats implements RepeatPort {
   delivered(session: Recipient, write: RetainedEntry, copy: IdentifiedCopy, isSent: boolean): void {
     const { topic } = write
     if (isSent && (hasTails(session) || this.awaitsCatchUp(session))) this.#noteSent(session, write, copy)
-    if (write.qos === 0 && this.#retained.hybridClock.isAhead(write.stamp.time))
-      evictOldest(this.#unstored.add(topic), SENT_TOPICS_MAX)
-    else if (this.#unstored.size > 0 && !this.isOutdated(write)) this.#unstored.delete(topic)
     if (this.#stored.isCurrent(write)) {
       this.#settle(session, topic)
+      this.#noteIfUnstored(write)
       if (this.#awaited.size > 0 && this.#awaited.delete(topic)) this.#postponed.delete(topic)
     } else if (this.#stored.hasSameContent(write)) this.#settle(session, topic)
     // A repeat that is queued now survives a crash. A write that a tail can still move is reported again when it is sent.
@@ -146,13 +145,15 @@ export class RetainedRepeats implements RepeatPort {
   }
 
   /** Call for a write that was stored without being routed, with a match that its publisher's node may have known. */
-  expectForward({ topic, qos }: RetainedEntry, match: LocalMatch, publishedAtMs: number): void {
-    // The forward of a QoS 0 write is lost with its link.
-    const mayBeLost = qos === 0 && !this.#unstored.has(topic) && wasSubscribedAt(match, publishedAtMs)
+  expectForward({ topic, qos, stamp }: RetainedEntry, match: LocalMatch, publishedAtMs: number): void {
     if (qos === 0 && !match.subscriber.isConnected) return
-    if (mayBeLost) {
+    // The forward of a QoS 0 write is lost with its link. Any forward may have come before an older one that was not stored either.
+    const last = this.#unstored.get(topic)
+    const mayBeMissed = last === undefined ? qos === 0 : compareStamps(last.stamp, stamp) !== 0
+    const missedAtMs = last?.deliveredAtMs ?? publishedAtMs
+    if (mayBeMissed && wasSubscribedAt(match, missedAtMs)) {
       const postponed = this.#postpone(topic)
-      postponed.lostAtMs = Math.max(publishedAtMs, postponed.lostAtMs)
+      postponed.missedAtMs = Math.max(missedAtMs, postponed.missedAtMs)
     }
     this.#awaited.add(topic)
     this.#scheduleFlush()
@@ -165,6 +166,14 @@ export class RetainedRepeats implements RepeatPort {
     this.#lastSent.set(session, sent)
   }
 
+  #noteIfUnstored(write: RetainedEntry): void {
+    const { topic, stamp } = write
+    if (this.#stored.lacks(write)) {
+      this.#unstored.set(topic, { stamp, deliveredAtMs: this.#services.clock.now() })
+      evictOldest(this.#unstored, UNSTORED_TOPICS_MAX)
+    } else if (this.#unstored.size > 0) this.#unstored.delete(topic)
+  }
+
   #settle(session: Recipient, topic: string): void {
     if (this.#outdated.size > 0) this.#outdated.get(session)?.delete(topic)
     if (this.#due.size > 0) this.#due.get(topic)?.delete(session)
@@ -172,7 +181,7 @@ export class RetainedRepeats implements RepeatPort {
   }
 
   #postpone(topic: string): Postponed {
-    const postponed = this.#postponed.get(topic) ?? { sessions: new Set(), lostAtMs: -Infinity }
+    const postponed = this.#postponed.get(topic) ?? { sessions: new Set(), missedAtMs: -Infinity }
     this.#postponed.set(topic, postponed)
     return postponed
   }
@@ -245,7 +254,7 @@ export class RetainedRepeats implements RepeatPort {
         if (postponed === undefined) continue
         for (const session of postponed.sessions) this.#repeat(session, topic)
         for (const match of index.match(topic, false))
-          if (match.subscriber.isConnected && wasSubscribedAt(match, postponed.lostAtMs))
+          if (match.subscriber.isConnected && wasSubscribedAt(match, postponed.missedAtMs))
             this.#repeat(match.subscriber, topic)
       }
     }

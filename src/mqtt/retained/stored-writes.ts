@@ -62,6 +62,13 @@ export class StoredWrites {
     return latest === undefined || compareStamps(write.stamp, latest.stamp) >= 0
   }
 
+  /** True for a current write that this member has not stored, although it has its own index. */
+  lacks(write: RetainedEntry): boolean {
+    if (this.#retained.latestChange.is(write) || this.#retained.sharing?.view !== undefined) return false
+    const latest = this.latestOf(write.topic)
+    return latest === undefined || compareStamps(latest.stamp, write.stamp) < 0
+  }
+
   /** True if a newer write is known to be the same for a subscriber, such as a will that two nodes have published. */
   hasSameContent({ topic, stamp, payload, properties = NO_BYTES }: RetainedEntry): boolean {
     const latest = this.latestOf(topic)
