@@ -107,10 +107,6 @@ export class LocalRouter {
     return incarnations
   }
 
-  noteArrival(): void {
-    this.#seenJournal.noteArrival()
-  }
-
   /** Implements `LocalRouting.noteSubscription`. */
   noteSubscription(): void {
     this.seen.storeHighest(id => this.#seenJournal.remember({ ...id, isRelayed: false }))

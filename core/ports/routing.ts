@@ -407,8 +407,6 @@ export interface LocalRouting {
   deliver(publication: Publication): void
   /** Returns the remembered ids of relayed messages (see `PublishRouter.seenUpTo`), except wills, that are above those of `receivedUpTo`. */
   receivedBeyond(): readonly MessageId[]
-  /** Call before a session that has migrated here is activated; see `SeenEarlier.incarnations`. */
-  noteArrival(): void
   /** Call before a new subscription is journaled, so that it gets no earlier forward that is resent after a crash (PROTOCOL 6.2). */
   noteSubscription(): void
   readonly wills: StatusOrder

@@ -106,6 +106,7 @@ function detachedSession(key: string, value: Uint8Array): Uint8Array {
     gaps: _gaps,
     watermarkGroup: _group,
     hadWills: _hadWills,
+    arrivedAfter: _arrivedAfter,
     ...kept
   } = session
   const tails = kept.tails && { tails: kept.tails.map(inEpochZero) }

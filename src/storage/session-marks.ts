@@ -66,6 +66,7 @@ export const marksFormat = objectFormat<SessionMarks>({
   grant: ['grant', grant],
   stamp: 'stamp',
   inflightWindow: 'inflightWindow',
+  arrivedAfter: 'arrivedAfter',
   departure: ['departure', departure],
   tails: ['tails', listFormat(tail)],
   watermarks: ['floors', ids],

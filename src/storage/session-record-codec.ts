@@ -63,6 +63,7 @@ export function encodeSession(
     beyond: record.beyond,
     gaps: record.gaps,
     watermarkGroup: record.watermarkGroup,
+    arrivedAfter: record.arrivedAfter,
     hadWills: record.hadWills,
     unsentFrom: isAllUnsent ? undefined : record.unsentFrom,
     inflightWindow: record.inflightWindow,

@@ -36,7 +36,6 @@ export class StoreSeenJournal implements SeenJournal {
   #count = 0
   #sharedCount = 0
   #incarnations: readonly Incarnation[] = []
-  #hasArrivals = false
 
   constructor(writer: JournalWriter) {
     this.#writer = writer
@@ -67,19 +66,10 @@ export class StoreSeenJournal implements SeenJournal {
   }
 
   begin(incarnation: Incarnation): void {
-    const earlier = this.#hasArrivals ? [] : this.#incarnations
-    this.#putIncarnations([incarnation, ...earlier].slice(0, INCARNATIONS_MAX))
-  }
-
-  noteArrival(): void {
-    this.#hasArrivals = true
-    if (this.#incarnations.length > 1) this.#putIncarnations(this.#incarnations.slice(0, 1))
-  }
-
-  #putIncarnations(incarnations: readonly Incarnation[]): void {
+    const incarnations = [incarnation, ...this.#incarnations].slice(0, INCARNATIONS_MAX)
     this.#incarnations = incarnations
     const bytes = allocate('life', 8 * incarnations.length)
-    incarnations.forEach((incarnation, index) => bytes.writeDoubleBE(incarnation, 2 + 8 * index))
+    incarnations.forEach((each, index) => bytes.writeDoubleBE(each, 2 + 8 * index))
     this.#writer.put(INCARNATION_KEY, seal(INCARNATION_KEY, bytes))
   }
 

@@ -23,7 +23,7 @@ const SESSION_JSON = `{
   }],
   "floors": [{"incarnation": 1, "number": 9}], "beyond": [{"incarnation": 1, "number": 10}],
   "gaps": [{"from": "a", "incarnation": 1, "above": 2, "upTo": 3}], "watermarkGroup": 11, "hadWills": [{"incarnation": 1, "number": 12}],
-  "staged": {"nodeId": "a", "token": {"epoch": 1, "revision": 2}}, "isOver": true, "inflightWindow": 100,
+  "staged": {"nodeId": "a", "token": {"epoch": 1, "revision": 2}}, "isOver": true, "inflightWindow": 100, "arrivedAfter": 7,
   "queue": {"positionsTo": 13, "looks": [[14, 15]], "declaration": {
     ${QUEUE_FIELDS},
     "connector": {"name": "c", "type": "http"},
@@ -89,6 +89,7 @@ const session: Required<SessionRecord> = {
   hadWills: ids(12),
   unsentFrom: 16,
   inflightWindow: 100,
+  arrivedAfter: 7,
   queue: {
     positionsTo: 13,
     looks: [[14, 15]],

@@ -85,7 +85,8 @@ describe('session part serialization', () => {
     const token = { epoch: 1, revision: 2 }
     const ids = [{ incarnation: 1, number: 2 }]
     // A new field does not compile until it is either in `migrating` or in this list.
-    type OwnersField = 'token' | 'departure' | 'inflightWindow' | 'unsentFrom' | 'watermarkGroup' | 'queue'
+    type OwnersField =
+      'token' | 'departure' | 'inflightWindow' | 'unsentFrom' | 'watermarkGroup' | 'queue' | 'arrivedAfter'
     const migrating: Required<Omit<SessionRecord, OwnersField | 'grant'>> = {
       clientId: 'c',
       expiryIntervalSeconds: 60,

@@ -25,22 +25,6 @@ describe('StoreSeenJournal', () => {
     assert.deepEqual(await journal().load(), { ids, shared, incarnations: [2 ** 48 + 9, 7] })
   })
 
-  for (const when of ['before', 'after'] as const)
-    it(`omits the incarnations older than one that received a migrated session ${when} it began`, async () => {
-      const clock = new VirtualClock()
-      const store = new MemoryStore({ clock, entries: new Map() })
-      const journal = (): StoreSeenJournal => new StoreSeenJournal(new JournalWriter(store))
-      for (const incarnation of [1, 2, 3, 4]) {
-        const started = journal()
-        await started.load()
-        if (incarnation === 3 && when === 'before') started.noteArrival()
-        started.begin(incarnation)
-        if (incarnation === 3 && when === 'after') started.noteArrival()
-        await clock.advance(1)
-      }
-      assert.deepEqual((await journal().load()).incarnations, [4, 3])
-    })
-
   it('reads message ids stored in the format of older releases', async () => {
     const clock = new VirtualClock()
     const key = 'seen/1'

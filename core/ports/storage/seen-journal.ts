@@ -15,10 +15,7 @@ export interface SeenEarlier {
   readonly ids: readonly SeenId[]
   /** The most recent keys passed to `rememberShared`, in order. */
   readonly shared: readonly string[]
-  /**
-   * The latest earlier incarnations, newest first, whose own publications all count as delivered. The list goes back no further than the
-   * most recent incarnation during which a session migrated here, because that session may lack the messages of older ones.
-   */
+  /** The latest earlier incarnations, newest first. Each has delivered all its own publications to the sessions that it held. */
   readonly incarnations: readonly Incarnation[]
 }
 
@@ -32,8 +29,6 @@ export interface SeenEarlier {
 export interface SeenJournal {
   /** Records the node's current incarnation. */
   begin(incarnation: Incarnation): void
-  /** Call before a session that has migrated here is activated; see `SeenEarlier.incarnations`. */
-  noteArrival(): void
   /** Records a delivered id. Returns the journal sequence that must be committed. */
   remember(id: SeenId): number
   /** Like `remember`, for a shared subscription's message given to a local member or to another node. `key` names message and group. */

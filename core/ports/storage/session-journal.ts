@@ -1,4 +1,4 @@
-import type { ClientId, FencingToken, NodeId } from '../../ids.ts'
+import type { ClientId, FencingToken, Incarnation, NodeId } from '../../ids.ts'
 import type { PositionSet } from '../../collections/position-set.ts'
 import type { MessageId, Publication } from '../../publication.ts'
 import type { QueueDeclaration } from '../queues.ts'
@@ -118,6 +118,11 @@ export interface SessionRecord extends WatermarkRecord {
   readonly tails?: readonly TailMark[]
   /** Replaces the fields of `WatermarkRecord` while they are in the `WatermarkArchive`. A session that never migrated has neither. */
   readonly watermarkGroup?: number
+  /**
+   * This node's last incarnation that had ended when the session migrated here. The session may lack its messages, and those of older
+   * ones. Releases up to 0.6.0 ignore this field. It does not migrate.
+   */
+  readonly arrivedAfter?: Incarnation
   /** Ids of recently received wills, oldest first. */
   readonly hadWills?: readonly MessageId[]
   /** For an offline client: no queued message from this position on was sent, so it may expire, or move to another member even at QoS 2. */

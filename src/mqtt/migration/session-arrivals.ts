@@ -29,6 +29,7 @@ export class SessionArrivals implements ArrivingSessions {
   readonly #services: ConnectionServices
   readonly #components: SessionComponents
   readonly #staged = new Map<ClientId, StagedSession>()
+  #previousIncarnation: Incarnation | undefined
 
   constructor(services: ConnectionServices, components: SessionComponents) {
     this.#services = services
@@ -108,7 +109,6 @@ export class SessionArrivals implements ArrivingSessions {
     if (staged === undefined) throw new Error(`the session ${clientId} was not staged`)
     this.#staged.delete(clientId)
     const { journal, router } = this.#services
-    router.local.noteArrival()
     const { held, orphans, waits } = this.#components
     const { record, subscriptions, queue, received, known, will, sent } = staged
     const marks = record.tails ?? []
@@ -122,6 +122,7 @@ export class SessionArrivals implements ArrivingSessions {
       { session: { ...record, token, tails }, subscriptions, queue, received, known, will },
       sent,
     )
+    session.history.arrivedAfter = this.#previousIncarnation
     if (own !== undefined) {
       // The session is returning to this node. Messages routed here before it left may still arrive. Later owners' watermarks may
       // cover them although the session never received them, so the watermarks from before it left apply.
@@ -199,10 +200,11 @@ export class SessionArrivals implements ArrivingSessions {
 
   /**
    * Counts all messages of these earlier incarnations of this node as received by the sessions that are neither staged nor departing.
-   * Call before any tail arrives.
+   * Those up to a session's `arrivedAfter` do not count. Call before any session is activated or any tail arrives.
    */
   outlived(incarnations: readonly Incarnation[]): void {
     const { cold, loaded } = this.#components.held
+    this.#previousIncarnation = incarnations[0]
     cold.outlived = incarnations
     for (const session of loaded.values())
       if (session.departure === undefined) session.outlived = incarnations

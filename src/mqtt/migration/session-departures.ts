@@ -167,15 +167,15 @@ export class SessionDepartures implements DepartingSessions {
 
   #snapshotOf(session: Session, nextPosition: number): SessionSnapshot {
     const { router } = this.#services
-    const { outlived } = session
     session.history.widenGaps()
+    const { watermarkGroup: _group, arrivedAfter = 0, ...record } = session.record()
+    const outlived = session.outlived?.filter(incarnation => incarnation > arrivedAfter) ?? []
     const { watermarks: seen, gaps } = session.history.readWatermarks()
     const watermarks = new DedupWatermarks(seen?.list(), seen?.beyond())
     watermarks.raise(router.receivedUpTo())
     watermarks.add(router.local.receivedBeyond().filter(id => gaps?.has(id) !== true))
-    watermarks.raise(outlived?.map(incarnation => ({ incarnation, number: FIRST_WILL_NUMBER - 1 })) ?? [])
+    watermarks.raise(outlived.map(incarnation => ({ incarnation, number: FIRST_WILL_NUMBER - 1 })))
     if (watermarks.isFull || gaps?.isFull === true) this.#logLimit(session.clientId)
-    const { watermarkGroup: _group, ...record } = session.record()
     return {
       session: {
         ...record,

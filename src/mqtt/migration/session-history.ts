@@ -20,7 +20,8 @@ import type { MqttServices } from '../mqtt-services.ts'
 import type { SessionArrival } from './arrival-state.ts'
 import { closeFinishedTails, endOfGap, heldFrom, isAwaited } from './tail-marks.ts'
 
-export type HistoryRecord = WatermarkRecord & Pick<SessionRecord, 'tails' | 'watermarkGroup' | 'hadWills'>
+export type HistoryRecord = WatermarkRecord &
+  Pick<SessionRecord, 'tails' | 'watermarkGroup' | 'hadWills' | 'arrivedAfter'>
 
 type Watermarks = Pick<SessionHistory, 'watermarks' | 'gaps'>
 
@@ -47,6 +48,8 @@ export class SessionHistory {
   watermarks: DedupWatermarks | undefined
   /** Ranges of messages that the session may have missed, even if the watermarks cover them. */
   gaps: IngressGaps | undefined
+  /** See `SessionRecord.arrivedAfter`. */
+  arrivedAfter: Incarnation | undefined
   /** Set while the watermarks and gaps are in the `WatermarkArchive`, which implies that no tail is pending. */
   #watermarkGroup: number | undefined
   /** Ids of recently received wills. The leader may republish a dead node's will, even after this session migrates. */
@@ -62,10 +65,11 @@ export class SessionHistory {
   }
 
   record(): HistoryRecord {
-    const { tails } = this
+    const { tails, arrivedAfter } = this
     return {
       ...(tails.length > 0 && { tails }),
       ...(this.#watermarkGroup === undefined ? recordOf(this) : { watermarkGroup: this.#watermarkGroup }),
+      ...(arrivedAfter !== undefined && { arrivedAfter }),
       ...(this.#hadWills.length > 0 && { hadWills: this.#hadWills }),
     }
   }
@@ -73,6 +77,7 @@ export class SessionHistory {
   restore(record: HistoryRecord): void {
     this.tails = record.tails ?? NONE
     this.#setWatermarks(watermarksOf(record), record.watermarkGroup)
+    this.arrivedAfter = record.arrivedAfter
     this.#hadWills = record.hadWills ?? NONE
   }
 

@@ -46,7 +46,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
   disconnectedAtMs: number | undefined
   readonly subscriptions: SessionSubscriptions
   #publications: ClientPublications | undefined
-  /** Earlier incarnations of this node, newest first, from which the session needs no further message. Set when the node starts. */
+  /** This node's earlier incarnations, newest first, set at its start. The session needs no further message of those above `arrivedAfter`. */
   outlived: readonly Incarnation[] | undefined
   /** The will of the current connection, or of the last one until it is published. Only `Wills` changes it. */
   will: Will | undefined
@@ -290,13 +290,14 @@ export class Session extends SessionDelivery implements LocalDelivery {
       gaps,
       watermarkGroup,
       hadWills,
+      arrivedAfter,
       unsentFrom,
     } = stored.session
     this.isJournaled = true
     this.expiryIntervalSeconds = expiryIntervalSeconds
     this.disconnectedAtMs = disconnectedAtMs
     this.departure = departure
-    if ((tails ?? watermarks ?? gaps ?? watermarkGroup ?? hadWills) !== undefined)
+    if ((tails ?? watermarks ?? gaps ?? watermarkGroup ?? hadWills ?? arrivedAfter) !== undefined)
       this.history.restore(stored.session)
     this.will = stored.will
     if (departure?.isWithdrawn !== true) {

@@ -704,6 +704,53 @@ describe('Migration and node failure: a session', function () {
       assert.deepEqual([textsOf(again), textsOf(still)], [[], ['once']])
     })
 
+    for (const hasMigrated of [false, true])
+      it(`receives no duplicate from its old owner’s outbox after two crashes, although another session arrived between them${hasMigrated ? ' and it had itself migrated there' : ''}`, async () => {
+        let client = acknowledging(await subscriber(hasMigrated ? c : a, 2))
+        const still = acknowledging(await subscriber(b, 2, 'still'))
+        await subscriber(c, 2, 'other', 'elsewhere')
+        if (hasMigrated) {
+          await cluster.kill(a)
+          a = await cluster.restart(a)
+          client = acknowledging(a.dial('x'))
+          await cluster.advance(120_000) // until it no longer remembers single ids
+        }
+        a.gate.hold('b')
+        await publishedLate(a, 'once')
+        assert.deepEqual([textsOf(client), textsOf(still)], [['once'], []])
+        for (let crash = 0; crash < 2; crash++) {
+          await cluster.kill(a)
+          a = await cluster.boot('a', a.disk)
+          a.gate.hold('b')
+          await cluster.advance(200)
+          const other = a.dial('other')
+          await cluster.advance(1000)
+          assert.equal(presentOf(other), true)
+        }
+        const again = acknowledging(b.dial('x'))
+        await cluster.advance(1000)
+        assert.deepEqual([presentOf(again), textsOf(still)], [true, []])
+        a.gate.release('b')
+        await cluster.advance(10_000)
+        assert.deepEqual([textsOf(again), textsOf(still)], [[], ['once']])
+      })
+
+    it('carries no watermark for an incarnation of its old owner that had ended before the session arrived there', async () => {
+      await subscriber(c, 2)
+      const before = a.incarnation
+      await cluster.kill(a)
+      a = await cluster.restart(a)
+      const during = a.incarnation
+      a.dial('x')
+      await cluster.advance(5000)
+      await cluster.kill(a)
+      a = await cluster.restart(a)
+      b.dial('x')
+      await cluster.advance(5000)
+      const { watermarks } = b.broker.sessions.held.get('x')?.history.readWatermarks() ?? assert.fail()
+      assert.deepEqual([watermarks?.upTo(before), watermarks?.upTo(during)], [0, FIRST_WILL_NUMBER - 1])
+    })
+
     it('drops its first owner’s copy of a message that its second owner delivered, even after its third owner restarts', async () => {
       const client = await subscriber(a, 2)
       client.vanish()
