@@ -62,6 +62,14 @@ describe('A subscriber’s last retained write', () => {
       assert.deepEqual(await received(), ['in flight', 'online', 'offline', 'online'])
     })
 
+    it('is repeated at QoS 0 only after the older write, however long that waits in the queue', async () => {
+      await write('online', 0)
+      await publish(harness, device, 'other', 'in flight')
+      deliverWrite('offline', -10_000_000)
+      await harness.clock.advance(2 * limits.heldMsMax)
+      assert.deepEqual(await received(), ['online', 'in flight', 'offline', 'online'])
+    })
+
     for (const stored of ['online', ''])
       it(`is the QoS 0 write "${stored}" that it missed while an older one was queued`, async () => {
         reader.vanish()

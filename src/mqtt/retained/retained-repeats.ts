@@ -77,11 +77,8 @@ export class RetainedRepeats implements RepeatPort {
       this.#noteIfUnstored(write)
       if (this.#awaited.size > 0 && this.#awaited.delete(topic)) this.#postponed.delete(topic)
     } else if (this.#stored.hasSameContent(write)) this.#settle(session, topic)
-    // A repeat that is queued now survives a crash. A write that a tail can still move is reported again when it is sent.
-    else if (
-      (isSent || !hasTails(session)) &&
-      (session.isConnected || this.#stored.latestOf(topic)?.qos !== 0)
-    )
+    // A waiting write is reported again when it is sent. Repeat earlier if that survives a crash, and no tail can change the order.
+    else if (isSent || (!hasTails(session) && this.#stored.latestOf(topic)?.qos !== 0))
       this.#repeat(session, topic)
   }
 
