@@ -18,6 +18,7 @@ import type {
 import type { SeenJournal } from '../core/ports/storage/seen-journal.ts'
 import type { SessionJournal } from '../core/ports/storage/session-journal.ts'
 import { isWillId, type MessageId, type Publication } from '../core/publication.ts'
+import { mayBeFrom } from '../core/retained/retained-origin.ts'
 import { eligibility, type Eligibility } from '../core/shared-members.ts'
 import { topicMatches } from '../core/topic.ts'
 import { everyGroup, isEveryGroup, isExcluded } from './index/every-group.ts'
@@ -181,9 +182,9 @@ export class LocalRouter {
     // Messages moved between queues, such as dead letters, are not deduplicated here. The queue does that, and may accept one that it
     // refused earlier.
     if (id.incarnation >= DEAD_LETTERS_FROM) return this.deliverOrdinary(received, sender)
-    const { qos, stamp } = received
+    const { qos } = received
     const wasRelayed = isRelayed(id, sender)
-    const isStoredAgain = wasRelayed && qos === 2 && stamp !== undefined && !isWillId(id)
+    const isStoredAgain = wasRelayed && qos === 2 && hasNewStamp(received, id)
     const publication = isStoredAgain ? { ...received, isStoredAgain } : received
     const mayBeRepeated = qos === 2 || wasRelayed || this.seen.isOvertaken(id)
     if (mayBeRepeated && this.seen.has(id)) {
@@ -440,4 +441,9 @@ function shortened(key: string): string {
 
 function isRelayed(id: MessageId, sender: Sender | undefined): boolean {
   return id.incarnation !== sender?.incarnation || isWillId(id)
+}
+
+/** False for a pending forward or an outbox that another incarnation sends again unchanged. */
+function hasNewStamp({ stamp }: Publication, id: MessageId): boolean {
+  return stamp !== undefined && !mayBeFrom(stamp.origin, id.incarnation) && !isWillId(id)
 }

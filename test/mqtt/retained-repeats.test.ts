@@ -266,16 +266,6 @@ describe('A subscriber’s last retained write', () => {
         assert.deepEqual(await received(), ['again'])
       })
 
-    it('is not a resent write that has outlived the tombstone of its deletion', async () => {
-      const { retained, sessions } = harness.broker
-      const time = timeOfWallMs(harness.clock.wallNow() - retained.tombstoneTtlMs - 1000)
-      const resent = { ...entryOf('deleted', 2, time), isStoredAgain: true } as const
-      retained.apply(resent)
-      const session = sessions.held.get('reader') ?? assert.fail()
-      session.deliverIfMissed(resent, session.subscriptions.get('#') ?? assert.fail())
-      assert.deepEqual(await received(), [])
-    })
-
     it('is repeated only to the subscriber that has received an older one while the forward was awaited', async () => {
       const { retained, sessions } = harness.broker
       const entry = entryOf('stored', 1, retained.hybridClock.next())
@@ -331,6 +321,16 @@ describe('A subscriber’s last retained write', () => {
       retained.applyUnrouted(newer!)
       await harness.clock.advance(5000)
       assert.deepEqual(await received(), ['newer', 'older', 'newer'])
+    })
+
+    it('is not repeated if the node of a migrated publisher forwards it again with its first stamp', async () => {
+      const { retained } = harness.broker
+      const id = { incarnation: 1, number: 1_000_000 }
+      const entry = { ...entryOf('once', 2, retained.hybridClock.next()), id }
+      retained.apply(entry)
+      for (const incarnation of [id.incarnation, 2])
+        harness.localRouter.deliverOnce(entry, id, { nodeId: `node-${incarnation}`, incarnation })
+      assert.deepEqual(await received(), ['once'])
     })
 
     it('is not repeated if it follows in the queue', async () => {

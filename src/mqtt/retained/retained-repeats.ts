@@ -84,8 +84,6 @@ export class RetainedRepeats implements RepeatPort {
 
   /** QoS 1 allows a needless duplicate, so it does not rely on the repeat for an earlier retransmission. */
   skipped(session: Recipient, write: RetainedEntry, qos: QoS): void {
-    // A forward that is resent this late can bring back a deleted message, until anti-entropy removes it.
-    if (this.#retained.hybridClock.ageMs(write.stamp.time) > this.#retained.tombstoneTtlMs) return
     const stored = this.#stored
     if (qos > 0 ? stored.isCurrent(write) || stored.hasSameContent(write) : stored.hasChangedContent(write))
       this.#repeat(session, write.topic)

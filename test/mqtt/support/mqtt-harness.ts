@@ -203,6 +203,7 @@ export class MqttHarness {
   readonly room = { ...unlimitedCapacity }
   admission: Admission | undefined
   readonly journal: StoreSessionJournal
+  readonly localRouter: LocalRouter
   readonly broker: MqttBroker
 
   readonly #disk: Map<string, Uint8Array>
@@ -219,6 +220,7 @@ export class MqttHarness {
     const tickets = new SharedTickets('round-robin', new SeededRandom(2))
     const writer = new JournalWriter(store ?? new MemoryStore({ clock: this.clock, entries: disk }))
     this.journal = new StoreSessionJournal(writer)
+    this.localRouter = new LocalRouter(local, this.journal, new StoreSeenJournal(writer), tickets)
     const isBusy = (): boolean => this.admission?.isBusy === true
     this.broker = new MqttBroker(
       {
@@ -250,7 +252,7 @@ export class MqttHarness {
           isJournalSufficient: () => false,
         },
         router: new MeshRouter(
-          new LocalRouter(local, this.journal, new StoreSeenJournal(writer), tickets),
+          this.localRouter,
           this.remote,
           this.forwarder,
           new SharedGroups('self', {
