@@ -333,6 +333,22 @@ describe('A subscriber’s last retained write', () => {
       assert.deepEqual(await received(), ['once'])
     })
 
+    it('is repeated without waiting for a forward that the queue has already sent', async () => {
+      const { retained, sessions } = harness.broker
+      const session = sessions.held.get('reader') ?? assert.fail()
+      const [older, newer] = ['older', 'newer'].map(text => entryOf(text, 1, retained.hybridClock.next()))
+      reader.vanish()
+      await harness.clock.advance(1000)
+      for (const entry of [newer!, older!])
+        session.deliver(entry, session.subscriptions.get('#') ?? assert.fail())
+      retained.applyUnrouted(newer!)
+      reader = await harness.connect('reader', PERSISTENT)
+      assert.deepEqual(await received(), ['newer', 'older', 'newer'])
+      Object.assign(harness.forwarder, { whenFlushed: (onProgress: (offline: []) => void) => onProgress([]) })
+      await harness.clock.advance(5000)
+      assert.deepEqual(await received(), ['newer', 'older', 'newer'])
+    })
+
     it('is not repeated if it follows in the queue', async () => {
       reader.vanish()
       for (const payload of ['1', '2', '3']) await write(payload, 1)

@@ -2,6 +2,7 @@
  * Repeats a topic's stored write to the clients whose last retained write on that topic is an older one (PROTOCOL 10.13).
  *
  * Invariant: a write that is stored but whose forward may still arrive is not repeated, because it would overtake messages that are in order.
+ * That does not apply to a session that has had the write.
  */
 import { evictOldest } from '../../../core/collections/evict-oldest.ts'
 import { subscriptionsIn } from '../../../core/merged-match.ts'
@@ -27,12 +28,6 @@ const UNSTORED_TOPICS_MAX = 16_384
 
 type RepeatServices = Pick<MqttServices, 'clock' | 'timeline' | 'index' | 'forwarder' | 'stats'>
 
-interface Postponed {
-  readonly sessions: Set<Recipient>
-  /** The monotonic time of a write that subscribers may have missed. Every subscription from before then gets the repeat too. */
-  missedAtMs: number
-}
-
 interface SentWrite extends IdentifiedCopy {
   readonly stamp: RetainedStamp
 }
@@ -45,12 +40,12 @@ export class RetainedRepeats implements RepeatPort {
   readonly #outdated = new Map<Recipient, TopicSet>()
   /** By topic, the write that a session has sent last. Kept until its queue has been sent and its migration tails have ended. */
   readonly #lastSent = new Map<Recipient, Map<string, SentWrite>>()
-  /** The sessions that get a topic's stored write once it has been read. */
-  readonly #due = new Map<string, Set<Recipient>>()
+  /** The sessions that get a topic's stored write once it has been read, and whether each is known to have had it. */
+  readonly #due = new Map<string, Map<Recipient, boolean>>()
   /** The topics whose stored write has arrived in a batch or through anti-entropy, and whose forward may still follow. */
   readonly #awaited: TopicSet
   /** The repeats of awaited topics that are due if no forward comes. */
-  readonly #postponed = new Map<string, Postponed>()
+  readonly #postponed = new Map<string, Set<Recipient>>()
   /** By topic, the last delivered write if this member has not stored it, as when it leaves that to anti-entropy (PROTOCOL 10.2). */
   readonly #unstored = new Map<string, { readonly stamp: RetainedStamp; readonly deliveredAtMs: number }>()
   /** Set from the scheduling of a flush round until the members have responded. */
@@ -75,7 +70,8 @@ export class RetainedRepeats implements RepeatPort {
     if (this.#stored.isCurrent(write)) {
       this.#settle(session, topic)
       this.#noteIfUnstored(write)
-      if (this.#awaited.size > 0 && this.#awaited.delete(topic)) this.#postponed.delete(topic)
+      if (this.#awaited.size > 0 && write.isRepeat !== true && this.#awaited.delete(topic))
+        this.#postponed.delete(topic)
     } else if (this.#stored.hasSameContent(write)) this.#settle(session, topic)
     // A waiting write is reported again when it is sent. Repeat earlier if that survives a crash, and no tail can change the order.
     else if (isSent || (!hasTails(session) && this.#stored.latestOf(topic)?.qos !== 0))
@@ -100,7 +96,7 @@ export class RetainedRepeats implements RepeatPort {
     if (isCurrent || this.#stored.hasSameContent(write)) this.#settle(session, write.topic)
     // The stored write cannot follow any more. A repeat that is queued now survives a crash.
     else if (previous !== undefined && this.#stored.isCurrent({ ...write, stamp: previous.stamp }))
-      this.#repeat(session, write.topic)
+      this.#repeat(session, write.topic, true)
     else this.#repeatWhenCaughtUp(session, write.topic)
   }
 
@@ -145,11 +141,8 @@ export class RetainedRepeats implements RepeatPort {
     // The forward of a QoS 0 write is lost with its link. Any forward may have come before an older one that was not stored either.
     const last = this.#unstored.get(topic)
     const mayBeMissed = last === undefined ? qos === 0 : compareStamps(last.stamp, stamp) !== 0
-    const missedAtMs = last?.deliveredAtMs ?? publishedAtMs
-    if (mayBeMissed && wasSubscribedAt(match, missedAtMs)) {
-      const postponed = this.#postpone(topic)
-      postponed.missedAtMs = Math.max(missedAtMs, postponed.missedAtMs)
-    }
+    if (mayBeMissed && wasSubscribedAt(match, last?.deliveredAtMs ?? publishedAtMs))
+      this.#postpone(match.subscriber, topic)
     this.#awaited.add(topic)
     this.#scheduleFlush()
   }
@@ -172,22 +165,20 @@ export class RetainedRepeats implements RepeatPort {
   #settle(session: Recipient, topic: string): void {
     if (this.#outdated.size > 0) this.#outdated.get(session)?.delete(topic)
     if (this.#due.size > 0) this.#due.get(topic)?.delete(session)
-    if (this.#postponed.size > 0) this.#postponed.get(topic)?.sessions.delete(session)
+    if (this.#postponed.size > 0) this.#postponed.get(topic)?.delete(session)
   }
 
-  #postpone(topic: string): Postponed {
-    const postponed = this.#postponed.get(topic) ?? { sessions: new Set(), missedAtMs: -Infinity }
-    this.#postponed.set(topic, postponed)
-    return postponed
+  #postpone(session: Recipient, topic: string): void {
+    this.#postponed.set(topic, (this.#postponed.get(topic) ?? new Set()).add(session))
   }
 
   /** Deferred, so that one repeat follows all older writes of an event loop turn. */
-  #repeat(session: Recipient, topic: string): void {
+  #repeat(session: Recipient, topic: string, hasHadIt = false): void {
     const { clock } = this.#services
-    if (this.#awaited.has(topic)) return void this.#postpone(topic).sessions.add(session)
+    if (!hasHadIt && this.#awaited.has(topic)) return this.#postpone(session, topic)
     const due = this.#due.get(topic)
-    if (due !== undefined) return void due.add(session)
-    this.#due.set(topic, new Set([session]))
+    if (due !== undefined) return void due.set(session, hasHadIt || due.get(session) === true)
+    this.#due.set(topic, new Map([[session, hasHadIt]]))
     clock.defer(() => {
       if (!this.#isStopped) this.#stored.read(topic, write => this.#deliver(topic, write && repeatOf(write)))
     })
@@ -198,7 +189,9 @@ export class RetainedRepeats implements RepeatPort {
     const due = this.#due.get(topic)
     this.#due.delete(topic)
     if (write === undefined || due === undefined || due.size === 0 || this.#isStopped) return
-    if (this.#awaited.has(topic)) return due.forEach(session => this.#repeat(session, topic))
+    if (this.#awaited.has(topic))
+      for (const [session, hasHadIt] of due)
+        if (!hasHadIt && due.delete(session)) this.#repeat(session, topic)
     for (const match of index.match(topic, false)) {
       const session = match.subscriber
       if (!(session instanceof Session) || !due.has(session)) continue
@@ -235,8 +228,7 @@ export class RetainedRepeats implements RepeatPort {
 
   /** No write from before `flushedAtMs` is still to be forwarded, except from an offline node's outbox. */
   #endWaits(flushedAtMs: number, hasOfflineNodes: boolean): void {
-    const { clock, index } = this.#services
-    const ageMsMin = clock.now() - flushedAtMs + FLUSH_DELAY_MS
+    const ageMsMin = this.#services.clock.now() - flushedAtMs + FLUSH_DELAY_MS
     for (const topic of [...this.#awaited]) {
       const write = this.#stored.latestOf(topic)
       if (write !== undefined && this.#retained.hybridClock.ageMs(write.stamp.time) < ageMsMin)
@@ -246,11 +238,7 @@ export class RetainedRepeats implements RepeatPort {
         this.#awaited.delete(topic)
         this.#postponed.delete(topic)
         this.#unstored.delete(topic)
-        if (postponed === undefined) continue
-        for (const session of postponed.sessions) this.#repeat(session, topic)
-        for (const match of index.match(topic, false))
-          if (match.subscriber.isConnected && wasSubscribedAt(match, postponed.missedAtMs))
-            this.#repeat(match.subscriber, topic)
+        for (const session of postponed ?? []) this.#repeat(session, topic)
       }
     }
   }
