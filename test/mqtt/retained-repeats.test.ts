@@ -349,6 +349,22 @@ describe('A subscriber’s last retained write', () => {
       assert.deepEqual(await received(), ['newer', 'older', 'newer'])
     })
 
+    it('is not repeated ahead of its forward, although a restart has ended the wait for that', async () => {
+      reader.vanish()
+      const time = timeOfWallMs(harness.clock.wallNow() - 5000)
+      const entries = ['1', '2', '3'].map((text, index) => entryOf(text, 1, time + index))
+      harness.broker.retained.applyUnrouted(entries[2]!)
+      await harness.clock.advance(1000)
+      harness = await harness.afterCrash()
+      await harness.clock.advance(100)
+      for (const entry of entries) {
+        harness.localRouter.deliverOrdinary(entry)
+        await harness.settle()
+      }
+      reader = await harness.connect('reader', PERSISTENT)
+      assert.deepEqual(await received(), ['1', '2', '3'])
+    })
+
     it('is not repeated if it follows in the queue', async () => {
       reader.vanish()
       for (const payload of ['1', '2', '3']) await write(payload, 1)

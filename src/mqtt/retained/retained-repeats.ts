@@ -5,6 +5,7 @@
  * That does not apply to a session that has had the write.
  */
 import { evictOldest } from '../../../core/collections/evict-oldest.ts'
+import { timeOfWallMs } from '../../../core/hybrid-clock.ts'
 import { subscriptionsIn } from '../../../core/merged-match.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { RetainedEntry, TopicSet } from '../../../core/ports/retained.ts'
@@ -50,6 +51,8 @@ export class RetainedRepeats implements RepeatPort {
   readonly #unstored = new Map<string, { readonly stamp: RetainedStamp; readonly deliveredAtMs: number }>()
   /** Set from the scheduling of a flush round until the members have responded. */
   #flush: Timer | undefined
+  /** The start of this process, as a hybrid timestamp. */
+  readonly #startTime: number
   #isStopped = false
 
   constructor(retained: RetainedMessages, services: RepeatServices) {
@@ -57,6 +60,7 @@ export class RetainedRepeats implements RepeatPort {
     this.#retained = retained
     this.#stored = new StoredWrites(retained, services.timeline, services.clock)
     this.#awaited = retained.newTopicSet()
+    this.#startTime = timeOfWallMs(services.clock.wallNow())
   }
 
   stop(): void {
@@ -73,9 +77,18 @@ export class RetainedRepeats implements RepeatPort {
       if (this.#awaited.size > 0 && write.isRepeat !== true && this.#awaited.delete(topic))
         this.#postponed.delete(topic)
     } else if (this.#stored.hasSameContent(write)) this.#settle(session, topic)
-    // A waiting write is reported again when it is sent. Repeat earlier if that survives a crash, and no tail can change the order.
-    else if (isSent || (!hasTails(session) && this.#stored.latestOf(topic)?.qos !== 0))
-      this.#repeat(session, topic)
+    // A waiting write is reported again when it is sent.
+    else if (isSent || this.#mayRepeatEarly(session, topic)) this.#repeat(session, topic)
+  }
+
+  /**
+   * A repeat that is queued early survives a crash, except at QoS 0. It is premature if a tail can still change the order, or if the write was
+   * stored before this process started, because its forward may then have been awaited.
+   */
+  #mayRepeatEarly(session: Recipient, topic: string): boolean {
+    if (hasTails(session)) return false
+    const latest = this.#stored.latestOf(topic)
+    return latest === undefined || (latest.qos > 0 && latest.stamp.time >= this.#startTime)
   }
 
   /** QoS 1 allows a needless duplicate, so it does not rely on the repeat for an earlier retransmission. */
