@@ -41,14 +41,14 @@ describe('a shared retained index', function () {
       await stage.publish(A1, 'deleted', '')
       await stage.publish(A1, 'overtaken', 'new')
       stage.crash(A1)
-      // The page for `+` waits for the forwards of A1, so the live message precedes it.
+      // The page for `+` waits for the forwards of A1, and the live message waits behind that page.
       const client = await stage.subscribe(C1, '+')
       const narrow = await stage.subscribe(C1, 'overtaken')
       await stage.publish(C1, 'overtaken', 'newest', { retain: false })
       await stage.pass(10_000)
       assert.deepEqual(
         ['t', 'deleted', 'overtaken'].map(topic => stage.received(client, topic).join()),
-        ['stored old,stored new', 'stored old,live ', 'live newest'],
+        ['stored old,stored new', 'stored old,live ', 'stored old,live newest'],
       )
       assert.deepEqual(stage.received(narrow, 'overtaken'), ['stored old', 'live newest'])
     })
