@@ -365,6 +365,20 @@ describe('A subscriber’s last retained write', () => {
       assert.deepEqual(await received(), ['1', '2', '3'])
     })
 
+    for (const isOffline of [false, true])
+      it(`is a deletion that has outlived its tombstone, and is ${isOffline ? 'queued' : 'sent'} before an older write`, async () => {
+        if (isOffline) reader.vanish()
+        await harness.settle()
+        const time = timeOfWallMs(harness.clock.wallNow() - 2 * harness.broker.retained.tombstoneTtlMs)
+        for (const entry of [entryOf('', 1, time), entryOf('older', 1, time - 1)])
+          harness.localRouter.deliverOrdinary(entry)
+        if (isOffline) {
+          await harness.clock.advance(60_000)
+          reader = await harness.connect('reader', PERSISTENT)
+        }
+        assert.deepEqual(await received(), ['', 'older', ''])
+      })
+
     it('is not repeated if it follows in the queue', async () => {
       reader.vanish()
       for (const payload of ['1', '2', '3']) await write(payload, 1)

@@ -13,7 +13,7 @@ import type { LocalMatch } from '../../../core/ports/routing.ts'
 import type { Publication, RetainedStamp } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { isQueuedRepeat, queuedStampOf, repeatOf } from '../../../core/retained/queued-stamp.ts'
-import { compareStamps } from '../../../core/retained/retained-entry.ts'
+import { compareStamps, isTombstone } from '../../../core/retained/retained-entry.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { IdentifiedCopy } from '../session/session-client.ts'
 import { Session } from '../session/session.ts'
@@ -74,6 +74,8 @@ export class RetainedRepeats implements RepeatPort {
     if (this.#stored.isCurrent(write)) {
       this.#settle(session, topic)
       this.#noteIfUnstored(write)
+      if (isTombstone(write) && this.#retained.sharing?.view === undefined)
+        this.#stored.noteReceived(write, session)
       if (this.#awaited.size > 0 && write.isRepeat !== true && this.#awaited.delete(topic))
         this.#postponed.delete(topic)
     } else if (this.#stored.hasSameContent(write)) this.#settle(session, topic)
@@ -105,7 +107,7 @@ export class RetainedRepeats implements RepeatPort {
     const previous = this.#lastSent.get(session)?.get(write.topic)
     this.#noteSent(session, write, copy)
     const isCurrent = this.#stored.isCurrent(write)
-    if (isCurrent) this.#stored.noteQueued(write, session)
+    if (isCurrent) this.#stored.noteReceived(write, session)
     if (isCurrent || this.#stored.hasSameContent(write)) this.#settle(session, write.topic)
     // The stored write cannot follow any more. A repeat that is queued now survives a crash.
     else if (previous !== undefined && this.#stored.isCurrent({ ...write, stamp: previous.stamp }))

@@ -22,7 +22,7 @@ export class StoredWrites {
   readonly #retained: RetainedMessages
   readonly #timeline: Pick<Timeline, 'now'>
   readonly #clock: Clock
-  /** Recent writes that migrated sessions have brought along, and that this member has not stored yet. */
+  /** Writes that sessions have had and this member has not stored: recent ones from migrations, and deletions that are too old to store. */
   readonly #ahead = new Map<string, { readonly write: RetainedEntry; readonly sentBy: Set<Recipient> }>()
 
   constructor(retained: RetainedMessages, timeline: Pick<Timeline, 'now'>, clock: Clock) {
@@ -31,10 +31,11 @@ export class StoredWrites {
     this.#clock = clock
   }
 
-  /** Call for a current write from a session's queue. */
-  noteQueued(write: RetainedEntry, session: Recipient): void {
+  /** Call for a current write that a session has had. An old one may have been deleted since, unless it is itself a deletion. */
+  noteReceived(write: RetainedEntry, session: Recipient): void {
     const { topic, stamp } = write
-    if (!write.retain || this.#retained.hybridClock.ageMs(stamp.time) > AHEAD_MS) return
+    if (!write.retain || (!isTombstone(write) && this.#retained.hybridClock.ageMs(stamp.time) > AHEAD_MS))
+      return
     const latest = this.latestOf(topic)
     if (latest !== undefined && compareStamps(stamp, latest.stamp) <= 0)
       return void this.#ahead.get(topic)?.sentBy.add(session)
