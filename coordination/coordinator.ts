@@ -68,6 +68,8 @@ export interface CoordinatorListener {
 const NO_EPOCH_MEMORY: EpochMemory = { load: () => Promise.resolve(undefined), save: () => {} }
 
 export class Coordinator {
+  /** Returns the sequence of this node's announced interest. Routing sets it. */
+  interestSequence = (): number => 0
   readonly channel: SessionChannel
   readonly epoch: ClusterEpoch
   readonly peerLeases: PeerLeases
@@ -131,6 +133,7 @@ export class Coordinator {
       diskAuthority,
       dataDirId,
       lockId,
+      interestSequence: () => this.interestSequence(),
     }))
     const terms = { peerLeaseMs: leaseTtlMs, askedMs: lease.leaseTtlMs, marginMs: lease.leaseMarginMs }
     const isOver = (id: NodeId, incarnation: Incarnation): boolean => this.knownNodes.isOver(id, incarnation)

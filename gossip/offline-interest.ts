@@ -10,6 +10,7 @@
  * incarnation is not known, the interest of any incarnation is accepted.
  */
 import type { Incarnation, NodeId } from '../core/ids.ts'
+import type { LastIncarnation } from '../core/ports/membership.ts'
 import type { ExchangeContext } from './exchange-options.ts'
 import { OfflineInterestRecords } from './offline-interest-records.ts'
 import { decodeRepairFrame, encodeAbout, encodeDigest, encodePull } from './wire/interest-frame-codec.ts'
@@ -52,7 +53,7 @@ export class OfflineInterest {
   readonly #components: OfflineInterestComponents
   readonly #records: OfflineInterestRecords
   /** The last incarnation of each offline node; undefined if it is not known. */
-  #lastIncarnations: ReadonlyMap<NodeId, Incarnation | undefined> = new Map()
+  #lastIncarnations: ReadonlyMap<NodeId, LastIncarnation | undefined> = new Map()
   /** Summaries of the offline nodes whose interest is in the index. */
   readonly #held = new Map<NodeId, InterestSummary>()
   /** Nodes in `#held` that were read from disk and have not yet been checked by `setGone`. */
@@ -85,17 +86,17 @@ export class OfflineInterest {
 
   /** Sets the offline nodes and their last incarnations. Each must already be in the index. */
   setGone(
-    lastIncarnations: ReadonlyMap<NodeId, Incarnation | undefined>,
+    lastIncarnations: ReadonlyMap<NodeId, LastIncarnation | undefined>,
     isMember: (nodeId: NodeId) => boolean,
   ): void {
     const { index } = this.#components
     this.#lastIncarnations = lastIncarnations
-    for (const [nodeId, { incarnation }] of this.#held) {
+    for (const [nodeId, summary] of this.#held) {
       const isRestored = this.#restored.delete(nodeId)
       if (!lastIncarnations.has(nodeId)) {
         this.#forget(nodeId)
         if (isRestored) index.clear(nodeId)
-      } else if (!this.#isValid(nodeId, incarnation)) {
+      } else if (!this.#isValid(nodeId, summary)) {
         this.#forget(nodeId)
         index.node(nodeId).setKnown(false)
       } else if (isRestored) this.stats.restored++
@@ -113,7 +114,7 @@ export class OfflineInterest {
     if (!this.#lastIncarnations.has(nodeId)) return
     const { incarnation } = summary
     if (registration !== undefined) this.#departures.set(nodeId, { incarnation, registration })
-    if (this.#isValid(nodeId, incarnation)) this.#hold(nodeId, summary)
+    if (this.#isValid(nodeId, summary)) this.#hold(nodeId, summary)
     else this.#components.index.node(nodeId).setKnown(false)
   }
 
@@ -164,9 +165,11 @@ export class OfflineInterest {
     return fault
   }
 
-  #isValid(nodeId: NodeId, incarnation: Incarnation): boolean {
+  #isValid(nodeId: NodeId, { incarnation, sequence }: InterestSummary): boolean {
     const last = this.#lastIncarnations.get(nodeId)
-    return last === undefined || last === incarnation || this.#lastSeenOf(nodeId) === incarnation
+    if (last === undefined || this.#lastSeenOf(nodeId) === incarnation) return true
+    // An interest from before the incarnation registered again may lack the filters that it added afterwards.
+    return last.incarnation === incarnation && sequence > (last.rejoinSequence ?? -1)
   }
 
   /** Returns the incarnation that this node saw leave, if this node has stayed registered since that incarnation's last digest. */
@@ -176,7 +179,7 @@ export class OfflineInterest {
   }
 
   #onDigest(from: NodeId, nodeId: NodeId, digest: InterestSummary): string | undefined {
-    if (!this.#lastIncarnations.has(nodeId) || !this.#isValid(nodeId, digest.incarnation)) return undefined
+    if (!this.#lastIncarnations.has(nodeId) || !this.#isValid(nodeId, digest)) return undefined
     const held = this.#held.get(nodeId)
     if (held !== undefined && held.incarnation >= digest.incarnation && held.sequence >= digest.sequence)
       return undefined

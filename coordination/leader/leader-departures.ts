@@ -62,7 +62,7 @@ export class LeaderDepartures {
   /** Ends the last incarnation of a node that has been down for the horizon, and retires the node if it owns no session. Returns true after a write. */
   async end(term: LeaderTerm, node: KnownNode, census: Census): Promise<boolean> {
     const { keys, clock, random, logger, liveness, deaths, timeline, memberHorizonMs } = this.#context
-    const { nodeId, incarnation, dataDirId, lockId, sameDirSince, protocolLevel } = node
+    const { nodeId, incarnation, dataDirId, lockId, sameDirSince, protocolLevel, rejoinSequence } = node
     const isOver = node.overUpTo >= incarnation
     if (liveness.liveIncarnation(nodeId) !== undefined || (isOver && node.isRetired)) return false
     const death = deaths.deathRecordOf(nodeId, incarnation)
@@ -83,7 +83,7 @@ export class LeaderDepartures {
     if (!(await deaths.isFenced(term, node))) return false
     const last = isRetired ? incarnation + 1 : incarnation
     const value = encodeIncarnation({
-      ...{ nonce: newNonce(random), dataDirId, lockId, sameDirSince, protocolLevel },
+      ...{ nonce: newNonce(random), dataDirId, lockId, sameDirSince, protocolLevel, rejoinSequence },
       ...{ incarnation: last, overUpTo: last, endedAtMs: clock.wallNow(), isRetired, isForgotten: isRetired },
     })
     if (death !== undefined) compare.push(isAtRevision(death.key, death.modRevision))

@@ -9,7 +9,7 @@
  */
 import type { FencingToken, Incarnation, NodeId } from '../../core/ids.ts'
 import type { CoordinationEntry, CoordinationWatch } from '../../core/ports/coordination-store.ts'
-import type { Member } from '../../core/ports/membership.ts'
+import type { LastIncarnation, Member } from '../../core/ports/membership.ts'
 import { readFormerMember } from './former-members.ts'
 import { Backoff } from '../../core/backoff.ts'
 import type { StartWrites } from '../replication/disk-authority.ts'
@@ -47,7 +47,7 @@ export class KnownNodes {
   readonly #onChanged: () => void
   #known = new Set<NodeId>()
   #retired = new Set<NodeId>()
-  readonly #incarnations = new Map<NodeId, Incarnation>()
+  readonly #incarnations = new Map<NodeId, LastIncarnation>()
   readonly #overUpTo = new Map<NodeId, Incarnation>()
   /** For each node whose data directory was empty at first: the incarnation that began to use it, and when. */
   readonly #emptyStarts = new Map<NodeId, { readonly incarnation: Incarnation; readonly wallMs: number }>()
@@ -85,7 +85,7 @@ export class KnownNodes {
 
   /** True if the node is retired and all its incarnations have ended. A forgotten node that was only cut off can still resume. */
   hasLeftPermanently(nodeId: NodeId): boolean {
-    return this.isRetired(nodeId) && this.isOver(nodeId, this.#incarnations.get(nodeId) ?? 0)
+    return this.isRetired(nodeId) && this.isOver(nodeId, this.lastOf(nodeId)?.incarnation ?? 0)
   }
 
   /**
@@ -104,7 +104,7 @@ export class KnownNodes {
   }
 
   /** Returns the node's latest incarnation, live or dead; undefined if its key is missing or malformed. */
-  incarnationOf(nodeId: NodeId): Incarnation | undefined {
+  lastOf(nodeId: NodeId): LastIncarnation | undefined {
     return this.#incarnations.get(nodeId)
   }
 
@@ -136,7 +136,7 @@ export class KnownNodes {
             const mark = marks.get(nodeId)
             // A key written after the mark means that the node rejoined while the watch was down. An older key comes from a backup.
             if (mark === undefined || retired.has(nodeId) || entry.modRevision >= mark.revision) continue
-            if ((this.#incarnations.get(nodeId) ?? Infinity) <= mark.incarnation)
+            if ((this.lastOf(nodeId)?.incarnation ?? Infinity) <= mark.incarnation)
               void this.#retireAgain(nodeId, { ...mark })
           }
           this.#known = known
@@ -294,7 +294,7 @@ export class KnownNodes {
     this.#lookups.delete(nodeId)
     const record = decodeIncarnation(entry, this.#context.epoch())
     if (record === undefined) this.#incarnations.delete(nodeId)
-    else this.#incarnations.set(nodeId, record.incarnation)
+    else this.#incarnations.set(nodeId, record)
     this.#overUpTo.set(nodeId, record?.overUpTo ?? 0)
     if (record?.wasDirEmpty === true && record.sameDirSinceMs !== undefined)
       this.#emptyStarts.set(nodeId, { incarnation: record.sameDirSince, wallMs: record.sameDirSinceMs })

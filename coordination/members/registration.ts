@@ -42,6 +42,7 @@ import {
 interface RegistrationContext extends CoordinationContext, EarlierProcessContext {
   /** Decides whether an incarnation may start from the data on this disk. */
   readonly diskAuthority: Pick<DiskAuthority, 'begin'>
+  readonly interestSequence: () => number
 }
 
 export class Registration {
@@ -57,6 +58,7 @@ export class Registration {
   #overUpTo: Incarnation = 0
   /** See `IncarnationRecord.protocolLevel`. */
   #protocolLevel: number | undefined
+  #rejoinSequence: number | undefined
   /** The fields that the incarnation key has only while this incarnation is pending. */
   #pendingMarks: Pick<IncarnationRecord, 'isPending' | 'isNew' | 'isRetired' | 'isForgotten'> = {}
   #description: MemberDescription | undefined
@@ -131,6 +133,11 @@ export class Registration {
     // Compare the current revision, so that an earlier attempt of unknown outcome cannot be applied after this one.
     const { entry } = await store.get(this.key)
     const incarnationKey = keys.incarnation(nodeId)
+    if (entry === undefined && this.#revision > 0) {
+      // Other nodes may have stored this incarnation's interest as final, and may be down when it changes.
+      this.#rejoinSequence = this.#context.interestSequence()
+      await this.#claimAgain((await store.get(incarnationKey)).entry)
+    }
     const result = resultOf(
       await store.transact({
         compare: [
@@ -280,6 +287,7 @@ export class Registration {
       wasDirEmpty: this.#wasDirEmpty,
       addresses: this.#description?.addresses,
       protocolLevel: this.#protocolLevel,
+      rejoinSequence: this.#rejoinSequence,
       ...this.#pendingMarks,
     }
   }

@@ -37,6 +37,8 @@ export interface IncarnationRecord {
   readonly endedAtMs?: number | undefined
   /** That of the node's last own process, which a promoted replica leaves unchanged. Releases up to 0.6.0 write none. */
   readonly protocolLevel?: number | undefined
+  /** The sequence of the incarnation's interest when it last registered again (PROTOCOL 7.1). Releases up to 0.6.0 write none. */
+  readonly rejoinSequence?: number | undefined
 }
 
 /** Incarnation numbers per epoch, so that a later epoch gives higher incarnations even if the store's revision has gone back. */
@@ -83,6 +85,7 @@ export function decodeIncarnation({ value, modRevision }: CoordinationEntry, epo
     isNew: fields['isNew'] === true,
     endedAtMs: typeof endedAtMs === 'number' ? endedAtMs : undefined,
     protocolLevel: typeof protocolLevel === 'number' ? protocolLevel : 0,
+    rejoinSequence: typeof fields['rejoinSequence'] === 'number' ? fields['rejoinSequence'] : undefined,
     /** False if written by a release without replication: any replicas still listed for the node are then stale. */
     mindsCopies: fields['mindsCopies'] === true,
   }

@@ -1,4 +1,4 @@
-import type { NodeId } from '../ids.ts'
+import type { Incarnation, NodeId } from '../ids.ts'
 import type { HistoryGap } from '../store-position.ts'
 import type { PeerAddress } from './peer-transport.ts'
 
@@ -142,3 +142,6 @@ export type SettingFingerprints = Readonly<Record<string, string>>
 
 /** The fingerprint of a key that has no effect on a node, and so agrees with every value. */
 export const UNUSED_SETTING = ''
+
+/** A node's newest incarnation, live or dead. See `IncarnationRecord`. */
+export type LastIncarnation = Readonly<{ incarnation: Incarnation; rejoinSequence: number | undefined }>

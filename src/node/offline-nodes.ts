@@ -50,7 +50,7 @@ export class OfflineNodes {
     const { offlineNodes } = peers
     keptInterest.keep(offlineNodes, nodeId => peers.isMember(nodeId))
     offlineInterest.setGone(
-      new Map(offlineNodes.map(nodeId => [nodeId, coordinator.knownNodes.incarnationOf(nodeId)])),
+      new Map(offlineNodes.map(nodeId => [nodeId, coordinator.knownNodes.lastOf(nodeId)])),
       nodeId => peers.isMember(nodeId),
     )
     this.#reportLater()

@@ -218,7 +218,7 @@ describe('The subscription interest of an offline node, as other nodes remember 
     await until(() => !isMember())
     world.conditions.block(hostId, peer.nodeId)
     await until(isMember)
-    assert.notEqual(at(peer).coordinator.knownNodes.incarnationOf(dead.nodeId), incarnation)
+    assert.notEqual(at(peer).coordinator.knownNodes.lastOf(dead.nodeId)?.incarnation, incarnation)
     const topics = ['wanted/exact', 'else/1', 'wanted/1/wild', 'wanted/1/other']
     const routed = topics.filter(topic => at(peer).parts.remoteIndex.match(topic).includes(dead.nodeId))
     assert.deepEqual(routed, ['wanted/exact', 'wanted/1/wild'])
@@ -270,6 +270,38 @@ describe('The subscription interest of an offline node, as other nodes remember 
     await restart(dead)
     await until(() => arrived(dead).length > 0)
     assert.deepEqual(arrived(dead), [payloadOf(`pub of ${a.nodeId}`, 1)])
+  })
+
+  it('is discarded by a node that was down while the same incarnation registered again and added a filter', async () => {
+    const [dead, a, b, c] = nodes
+    await subscriber(dead, 'early')
+    const { incarnation } = at(dead).coordinator
+    dead.stop()
+    await until(() => keptOn(a) > 0)
+    await world.clock.advance(1000)
+    kill(a)
+    dead.continue(false)
+    await world.clock.advance(DEATH_MS)
+    assert.equal(at(dead).coordinator.incarnation, incarnation)
+    const late = client('late', dead)
+    late.connect()
+    await world.clock.advance(200)
+    await subscribe(late, 'late')
+    kill(dead)
+    await world.clock.advance(DEATH_MS)
+    for (const node of [b, c]) kill(node)
+    await world.clock.advance(DEATH_MS)
+    await restart(a)
+    await publish(a, 'late')
+    await restart(b)
+    assert.ok(!at(a).parts.offlineNodes.unknown.includes(dead.nodeId), 'b has the current interest')
+    await restart(dead)
+    await world.clock.advance(5000)
+    const received = history.deliveries.filter(({ clientId }) => clientId === 'late')
+    assert.deepEqual(
+      received.map(({ payload }) => payload),
+      [payloadOf(`pub of ${a.nodeId}`, 1)],
+    )
   })
 
   it('is deleted from disk when the node returns or is forgotten', async () => {

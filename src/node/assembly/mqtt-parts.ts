@@ -32,7 +32,7 @@ export function assembleMqtt(
   const placement = new RetainedPlacement(ports, { nodeId, cluster, inlineBytesMax, intervalMs })
   const bans = new Bans({ ...context, disconnect: matches => mqtt.sessions.disconnectMatching(matches) })
   const offlineIncarnations = (): readonly number[] =>
-    forwarder.peers.offlineNodes.map(offline => coordinator.knownNodes.incarnationOf(offline) ?? 0)
+    forwarder.peers.offlineNodes.map(offline => coordinator.knownNodes.lastOf(offline)?.incarnation ?? 0)
   const queues = new BrokerQueues({
     ...context,
     mqtt: () => mqtt,

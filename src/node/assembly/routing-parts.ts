@@ -44,6 +44,7 @@ export function assembleRouting(
     },
     { ...options.routing, cluster },
   )
+  coordinator.interestSequence = () => interest.sequence
   const tickets = new SharedTickets(options.routing.sharedStrategy, random)
   const localRouter = new LocalRouter(localIndex, journal, ports.seenJournal, tickets)
   const forwarder = new PeerForwarder(

@@ -7,10 +7,7 @@ import type { OfflineNodeStatus } from '../../schemas/admin/node-status.ts'
 
 interface Cluster {
   readonly coordinator: Pick<Coordinator, 'absentNodes' | 'members' | 'hasReplicaOnMember'> & {
-    readonly knownNodes: Pick<
-      Coordinator['knownNodes'],
-      'retired' | 'isRetired' | 'incarnationOf' | 'retirementOf'
-    >
+    readonly knownNodes: Pick<Coordinator['knownNodes'], 'retired' | 'isRetired' | 'lastOf' | 'retirementOf'>
     readonly replication: {
       readonly records: Pick<
         Coordinator['replication']['records'],
@@ -87,7 +84,7 @@ function spooledNames({ coordinator, peers }: Cluster): readonly NodeId[] {
 function nodeOfWorker(name: NodeId, cluster: Pick<Cluster, 'coordinator'>): NodeId {
   const worker = withoutFailoverSuffix(name, cluster)
   const node = worker.replace(/\.w[1-9]\d{0,3}$/, '')
-  return cluster.coordinator.knownNodes.incarnationOf(node) === undefined ? worker : node
+  return cluster.coordinator.knownNodes.lastOf(node) === undefined ? worker : node
 }
 
 /**

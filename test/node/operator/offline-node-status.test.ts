@@ -28,7 +28,7 @@ function clusterOf(
         retired: new Set(),
         isRetired: () => false,
         retirementOf: () => undefined,
-        incarnationOf: nodeId => (known.has(nodeId) ? 1 : undefined),
+        lastOf: nodeId => (known.has(nodeId) ? { incarnation: 1, rejoinSequence: undefined } : undefined),
       },
       replication: {
         records: {
