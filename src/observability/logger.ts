@@ -12,16 +12,14 @@ export interface LoggerOptions {
   readonly level: LogLevelName
   /** `auto`: pretty when stderr is a terminal, JSON lines elsewhere. */
   readonly format: 'auto' | 'json' | 'pretty'
-  readonly fields?: LogFields
   /** Replaces stderr as the output. */
   readonly destination?: { write(line: string): unknown }
 }
 
 /** Creates a logger, by default on stderr. Writes to stderr are synchronous, so lines logged before a crash are not lost. */
-export function createLogger({ level, format, fields = {}, destination }: LoggerOptions): Logger {
+export function createLogger({ level, format, destination }: LoggerOptions): Logger {
   const pretty = format === 'pretty' || (format === 'auto' && process.stderr.isTTY)
-  const sink: DestinationStream =
-    destination === undefined ? openStderr() : { write: line => void destination.write(line) }
+  const sink = destination ?? openStderr()
   const isColoured = destination === undefined && process.stderr.isTTY
   const stream = pretty ? { write: (line: string) => sink.write(prettyLine(line, isColoured)) } : sink
   const options = {
@@ -31,7 +29,7 @@ export function createLogger({ level, format, fields = {}, destination }: Logger
     timestamp: stdTimeFunctions.isoTime,
     formatters: { level: (label: string) => ({ level: label }) },
   }
-  return new PinoAdapter(pino(options, stream).child(fields), new LogLevel(level))
+  return new PinoAdapter(pino(options, stream), new LogLevel(level))
 }
 
 /** Returns undefined for a logger that `createLogger` did not make. */

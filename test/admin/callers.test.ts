@@ -23,7 +23,7 @@ describe('admin tokens', () => {
       }
     }
     const destination = { write: (line: string) => log.push(JSON.parse(line) as Record<string, unknown>) }
-    const logger = createLogger({ level: 'info', format: 'json', fields: { node: nodeId }, destination })
+    const logger = createLogger({ level: 'info', format: 'json', destination }).child({ node: nodeId })
     const options = { ...tokens, source: new NamedNode(), control, others: members.of(nodeId), logger }
     const server = await createAdminServer(adminOptions(options))
     servers.push(server)

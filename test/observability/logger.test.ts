@@ -36,8 +36,11 @@ describe('createLogger', () => {
   })
 
   it('writes one JSON object per line, merging logger, child and call fields', () => {
-    const { logger, lines } = collect({ level: 'info', format: 'json', fields: { node: 'node-0' } })
-    logger.child({ peer: 'node-1' }).warn('link down', { event: 'link.down', attempts: 3 })
+    const { logger, lines } = collect({ level: 'info', format: 'json' })
+    logger
+      .child({ node: 'node-0' })
+      .child({ peer: 'node-1' })
+      .warn('link down', { event: 'link.down', attempts: 3 })
     assert.equal(lines.length, 1)
     const { time, ...rest } = JSON.parse(lines[0] ?? '') as Record<string, unknown>
     assert.deepEqual(rest, {
@@ -90,8 +93,8 @@ describe('createLogger', () => {
   })
 
   it('writes a human-readable line synchronously in the pretty format', () => {
-    const { logger, lines } = collect({ level: 'info', format: 'pretty', fields: { node: 'node-0' } })
-    logger.info('link up', { event: 'link.up', peer: 'node-1' })
+    const { logger, lines } = collect({ level: 'info', format: 'pretty' })
+    logger.child({ node: 'node-0' }).info('link up', { event: 'link.up', peer: 'node-1' })
     assert.match(
       lines.join(''),
       /^\[\d\d:\d\d:\d\d\.\d{3}\] INFO: node-0 {2}link up \{"event":"link.up","peer":"node-1"\}\n$/,
