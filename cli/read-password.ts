@@ -1,5 +1,6 @@
 import { createInterface } from 'node:readline/promises'
 import { Writable } from 'node:stream'
+import { buffer } from 'node:stream/consumers'
 import { UsageError } from './errors.ts'
 import { io } from './io.ts'
 
@@ -36,8 +37,6 @@ async function askTwice(...questions: readonly [string, string]): Promise<string
 }
 
 async function firstLine(): Promise<string> {
-  io().stdin.setEncoding('utf8')
-  let text = ''
-  for await (const chunk of io().stdin) text += String(chunk)
+  const text = (await buffer(io().stdin)).toString()
   return text.split(/\r?\n/, 1)[0] ?? ''
 }

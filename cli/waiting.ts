@@ -65,10 +65,7 @@ export function pollWithProgress(what: () => string, { intervalMs, isDone, poll 
 export async function settledWithin(deadlineMs: number, work: Promise<unknown>): Promise<boolean> {
   const { promise: deadline, resolve } = Promise.withResolvers<boolean>()
   const timer = setTimeout(resolve, deadlineMs, false)
-  const settled = work.then(
-    () => true,
-    () => true,
-  )
+  const settled = Promise.allSettled([work]).then(() => true)
   try {
     return await Promise.race([settled, deadline])
   } finally {
