@@ -1,15 +1,14 @@
-import { mebibytes, printable, table } from './table.ts'
+import { itemTable, mebibytes, printable } from './table.ts'
 import type { ManagedEtcdStatus } from '../../src/schemas/admin/cluster.ts'
 
 export function renderEtcd({ members, warnings }: ManagedEtcdStatus): string {
-  const rows = members.map(({ nodeId, state, memberId = '-', version = '-', sizeBytes, url }) => [
-    nodeId,
-    state,
-    memberId,
-    version,
-    sizeBytes === undefined ? '-' : mebibytes(sizeBytes),
-    url,
-  ])
-  const header = ['ETCD MEMBER', 'STATE', 'ID', 'VERSION', 'SIZE', 'URL']
-  return [...table([header, ...rows]), ...warnings.map(warning => printable(warning))].join('\n')
+  const lines = itemTable(members, {
+    'ETCD MEMBER': ({ nodeId }) => nodeId,
+    STATE: ({ state }) => state,
+    ID: ({ memberId }) => memberId ?? '-',
+    VERSION: ({ version }) => version ?? '-',
+    SIZE: ({ sizeBytes }) => (sizeBytes === undefined ? '-' : mebibytes(sizeBytes)),
+    URL: ({ url }) => url,
+  })
+  return [...lines, ...warnings.map(printable)].join('\n')
 }

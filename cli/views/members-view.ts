@@ -1,8 +1,9 @@
-/** The parts that `grapevine status` and `grapevine nodes` share. */
+/** The table of members in `grapevine nodes`, and the parts of it that `grapevine status` shares. */
 import { duration } from '../../core/time-text.ts'
+import type { NodesView } from '../../src/schemas/admin/cluster.ts'
 import type { HealthWarning } from '../../src/schemas/admin/health.ts'
 import type { ClusterStatusView } from '../../src/schemas/admin/status.ts'
-import { markedNodeId, printable, type Columns } from './table.ts'
+import { itemTable, markedNodeId, printable, type Columns } from './table.ts'
 
 type Member = ClusterStatusView['members'][number]
 
@@ -21,6 +22,24 @@ export const ENDPOINT_COLUMNS: Columns<Member> = {
   ADMIN: adminUrlText,
 }
 
+/** Renders the output of `grapevine nodes`; `*` marks the responding node. */
+export function renderNodes(
+  { cluster, nodeId, nodes, warnings }: NodesView & { warnings: readonly HealthWarning[] },
+  nowMs: number,
+): string {
+  const lines = itemTable(nodes, {
+    ...STATE_COLUMNS,
+    STATE: node => (node.suspended ? `${stateText(node)}, suspended` : stateText(node)),
+    CLIENTS: ({ load }) => load?.connections ?? '?',
+    SESSIONS: ({ load }) => load?.sessions ?? '?',
+    ...replicationColumns(nodes, nowMs),
+    UPTIME: ({ startedAtMs }) => duration(nowMs - startedAtMs),
+    INCARNATION: ({ incarnation }) => incarnation,
+    ...ENDPOINT_COLUMNS,
+  })
+  return [`cluster ${cluster}, as seen by ${nodeId}`, '', ...lines, ...warningLines(warnings)].join('\n')
+}
+
 /** A column is omitted if no node has a value for it. */
 export function replicationColumns(members: readonly Member[], nowMs: number): Columns<Member> {
   return {
@@ -30,7 +49,7 @@ export function replicationColumns(members: readonly Member[], nowMs: number): C
 }
 
 /** Returns a member's state for display. A promoted replica has the state `draining`, but is shown as a failover. */
-export function stateText({ state, standIn }: Member): string {
+function stateText({ state, standIn }: Member): string {
   return standIn === undefined ? state : 'failover'
 }
 

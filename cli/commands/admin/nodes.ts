@@ -1,7 +1,7 @@
 import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { fetchHealth } from '../../admin/fetch-health.ts'
 import { UsageError } from '../../errors.ts'
-import { renderNodes } from '../../views/nodes-view.ts'
+import { renderNodes } from '../../views/members-view.ts'
 import { printResult } from '../../io.ts'
 import { defineCommand, toggle } from '../../define-command.ts'
 import { clusterOps } from '../../../src/schemas/admin/cluster.ts'
