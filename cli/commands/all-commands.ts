@@ -68,13 +68,8 @@ export async function addCommands(yargs: Argv, name = ''): Promise<Argv> {
   return yargs
 }
 
-interface CommandGroup {
-  readonly heading: string
-  readonly commands: readonly { readonly name: string; readonly description: string }[]
-}
-
 /** Returns the commands that the help lists. Internal commands have no description. */
-export function commandGroups(): Promise<CommandGroup[]> {
+export function commandGroups() {
   return Promise.all(
     Object.entries(GROUPS).map(async ([heading, group]) => ({
       heading,

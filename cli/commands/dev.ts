@@ -90,10 +90,7 @@ export const devCommand = defineCommand({
   },
 })
 
-function devFlags(argv: Readonly<Record<string, unknown>>): {
-  flags: Record<string, string | boolean>
-  flagNames: Map<string, string>
-} {
+function devFlags(argv: Readonly<Record<string, unknown>>) {
   if (argv['node.id'] !== undefined)
     throw new UsageError('dev names its nodes node-0, node-1 …; --node.id is for start')
   const flags = configFlags(argv)

@@ -9,14 +9,6 @@ import { defineCommand, operandOf, TEXT } from '../../define-command.ts'
 import { print } from '../../io.ts'
 import { interruptibly, sleep } from '../../waiting.ts'
 
-interface TraceReport {
-  readonly nodeId: string
-  readonly filter: string
-  readonly traces: readonly { readonly traceId: string; readonly spans: readonly TraceSpanView[] }[]
-  /** Number of spans dropped because there were too many. */
-  readonly dropped: number
-}
-
 const SECONDS_MAX = 600
 const COUNT_MAX = 1000
 const POLL_INTERVAL_MS = 200
@@ -49,20 +41,19 @@ export const traceCommand = defineCommand({
       )
     const seconds = quantity('seconds', argv.seconds, 'seconds', 1, SECONDS_MAX)
     const count = wholeNumber('count', argv.count, 1, COUNT_MAX)
-    const report = await follow(client, { filter, seconds, count }, argv.json)
-    if (argv.json) print(JSON.stringify(report, null, 2))
+    await follow(client, { filter, seconds, count }, argv.json)
   },
 })
 
 /**
- * Collects traces until the time is up, `count` are complete, or Ctrl-C. Unless `isSilent`, prints each trace when it is complete, and
- * the incomplete ones when the time is up or on Ctrl-C.
+ * Collects traces until the time is up, `count` are complete, or Ctrl-C. Prints each trace when it is complete, and the incomplete ones
+ * when the time is up or on Ctrl-C. With `json`, prints one document at the end instead.
  */
 async function follow(
   client: AdminClient,
   request: { readonly filter: string; readonly seconds: number; readonly count: number },
-  isSilent: boolean,
-): Promise<TraceReport> {
+  json: boolean,
+): Promise<void> {
   const { name, nodeId } = await client.call(traceOps.start, request)
   say(
     `tracing up to ${counted(request.count, 'message')} on ${printableName(request.filter)} for ${request.seconds} s`,
@@ -78,7 +69,7 @@ async function follow(
       const hasRoot = trace.spans.some(span => span.name === 'publish')
       if (!isEnd && !(isQuiet && hasRoot)) continue
       settled++
-      if (!trace.isShown && !isSilent) print(`${renderTrace(trace.spans)}\n`)
+      if (!trace.isShown && !json) print(`${renderTrace(trace.spans)}\n`)
       trace.isShown = true
     }
     return settled
@@ -106,5 +97,5 @@ async function follow(
   if (gathered.size === 0) say('no matching message was published during the trace')
   if (dropped > 0) say(`${counted(dropped, 'span was', 'spans were')} dropped because there were too many`)
   const traces = [...gathered].map(([traceId, { spans }]) => ({ traceId, spans }))
-  return { nodeId, filter: request.filter, traces, dropped }
+  if (json) print(JSON.stringify({ nodeId, filter: request.filter, traces, dropped }, null, 2))
 }
