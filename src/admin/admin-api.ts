@@ -35,6 +35,10 @@ declare module 'fastify' {
     readonly role?: Operation['role']
     readonly operation?: Operation
   }
+  interface FastifyRequest {
+    /** Undefined for an unauthenticated request, which can reach only routes whose role is `none`. */
+    caller: Caller | undefined
+  }
 }
 
 /** The parts of a node that the routes query and control. */

@@ -2,16 +2,8 @@ import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { limits } from '../../core/limits.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { printable } from '../../core/logging/printable.ts'
-import type { Caller } from './callers.ts'
 import { refuse } from './admin-error.ts'
 import { redactedDefinition } from './routes/connector-redaction.ts'
-
-declare module 'fastify' {
-  interface FastifyRequest {
-    /** Undefined for an unauthenticated request, which can reach only routes whose role is `none`. */
-    caller: Caller | undefined
-  }
-}
 
 /** Refuses mutating requests from viewers, and writes an audit log line for each authenticated mutating request. */
 export function auditRequests(app: FastifyInstance, logger: Logger): void {

@@ -28,12 +28,9 @@ export function addDashboard(app: FastifyInstance): void {
     const folder = file.startsWith('uPlot.') ? UPLOT_DIR : DASHBOARD_DIR
     return await readFile(join(folder, file)).catch(() => undefined)
   }
-  for (const [url, index] of [
-    ['/', 'index.html'],
-    ['/dashboard/:file', undefined],
-  ] as const) {
+  for (const url of ['/', '/dashboard/:file']) {
     app.get<{ Params: { file?: string } }>(url, { config: { role: 'none' } }, async ({ params }, reply) => {
-      const file = index ?? params.file ?? ''
+      const { file = 'index.html' } = params
       const content = await serve(file)
       if (content === undefined) refuse('NOT_FOUND', `the dashboard has no ${file}`)
       return await reply

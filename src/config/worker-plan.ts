@@ -7,16 +7,10 @@ import { workerId, workerName } from '../../core/ids.ts'
 /** Subdirectory of the node's data directory for the workers' data. The first worker uses the node's directory itself. */
 export const WORKERS_DIR = 'workers'
 
-/** Returns the index of the worker that owns a data directory of this name, or undefined for any other name. */
-function workerIndexOf(directory: string): number | undefined {
-  const index = /^w([1-9]\d{0,3})$/.exec(directory)?.[1]
-  return index === undefined ? undefined : Number(index)
-}
-
 /** Returns the indices of the workers after the first that have a data directory. */
 export async function workerIndices(dataDir: string): Promise<number[]> {
   const names = await readdir(join(dataDir, WORKERS_DIR)).catch(() => [])
-  return names.map(workerIndexOf).filter(index => index !== undefined)
+  return names.filter(name => /^w[1-9]\d{0,3}$/.test(name)).map(name => Number(name.slice(1)))
 }
 
 /** Derives a worker's configuration, with its own id, data directory and mesh address. */

@@ -88,17 +88,12 @@ export function viewOf(
   const { name, filters, maxBytes, maxAgeMs, inflightMax, answerMs, attemptsMax, deliveriesMax } = declaration
   const { deadLetters, ordered = false, ackTopics = false, partitions = 1 } = declaration
   const status = statuses.get(name)
+  const hasAllPartitions = status?.partitions.length === partsOf(declaration).length
   return {
     ...{ name, filters: [...filters], maxBytes, maxAgeMs, inflightMax, answerMs, attemptsMax },
     ...{ deliveriesMax, deadLetters, ordered, ackTopics, partitions },
     ...(declaration.connector && { isConnector: true }),
-    status:
-      status === undefined
-        ? null
-        : {
-            ...status,
-            isRouted: status.isRouted && status.partitions.length === partsOf(declaration).length,
-          },
+    status: status === undefined ? null : { ...status, isRouted: status.isRouted && hasAllPartitions },
   }
 }
 

@@ -188,17 +188,14 @@ export function onlyFile(files: readonly Directive[], report: Report): Directive
 
 /** Merges `0.0.0.0` and `::` listeners with equal settings. Reports port clashes and any IPv6-only `::` listener left unmerged. */
 function withDualStack(endpoints: readonly Endpoint[], report: Report): Endpoint[] {
-  const settings = (endpoint: Endpoint): unknown => {
-    const { passwordFile, aclFile } = endpoint
-    return {
-      ...endpoint,
-      at: 0,
-      host: 0,
-      isIpv6Only: 0,
-      passwordFile: passwordFile?.value,
-      aclFile: aclFile?.value,
-    }
-  }
+  const settings = ({ passwordFile, aclFile, ...endpoint }: Endpoint): unknown => ({
+    ...endpoint,
+    at: 0,
+    host: 0,
+    isIpv6Only: 0,
+    passwordFile: passwordFile?.value,
+    aclFile: aclFile?.value,
+  })
   const merged = new Set<Endpoint>()
   for (const endpoint of endpoints.filter(({ isIpv6Only }) => isIpv6Only)) {
     const twin = endpoints.find(

@@ -4,10 +4,7 @@ import { nearestName } from '../nearest-name.ts'
 const SERVICE_LINK = /_SERVICE_(HOST|PORT(_[A-Z0-9_]+)?)$|_PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?$/
 
 /** Returns one fault per unknown `GRAPEVINE_` variable, so that a misspelling is noticed. Skips those that Kubernetes injects. */
-export function unknownVariables(
-  env: Readonly<Record<string, string | undefined>>,
-  keys: readonly ConfigKey[],
-): string[] {
+export function unknownVariables(env: NodeJS.ProcessEnv, keys: readonly ConfigKey[]): string[] {
   const known = new Set(keys.flatMap(key => spellingsOf(key)).map(({ variable }) => variable))
   // The admin commands read these, often in the same environment as the node.
   known.add('GRAPEVINE_ADMIN_CA').add('GRAPEVINE_ADMIN_URL')
@@ -29,9 +26,7 @@ export function unknownVariables(
  * Removes the token that a shell has from `admin.env`, which its other two variables identify. That token is meant for admin commands, and
  * may have been replaced since the shell read it.
  */
-export function withoutClientToken(
-  env: Readonly<Record<string, string | undefined>>,
-): Readonly<Record<string, string | undefined>> {
+export function withoutClientToken(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const hasAdminEnv =
     'GRAPEVINE_ADMIN_URL' in env && env['GRAPEVINE_ADMIN_CA']?.endsWith('/tls/ca.pem') === true
   return hasAdminEnv ? { ...env, GRAPEVINE_ADMIN__TOKEN: undefined } : env
