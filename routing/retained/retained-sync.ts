@@ -143,6 +143,7 @@ export class RetainedSync {
 
   stop(): void {
     this.#timer?.cancel()
+    this.#incarnations.clear() // further frames are ignored
     for (const peer of this.#peers.values()) peer.reset()
   }
 
