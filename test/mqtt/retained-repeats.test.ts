@@ -370,10 +370,11 @@ describe('A subscriber’s last retained write', () => {
         if (isOffline) reader.vanish()
         await harness.settle()
         const time = timeOfWallMs(harness.clock.wallNow() - 2 * harness.broker.retained.tombstoneTtlMs)
-        for (const entry of [entryOf('', 1, time), entryOf('older', 1, time - 1)])
-          harness.localRouter.deliverOrdinary(entry)
+        harness.localRouter.deliverOrdinary(entryOf('', 1, time))
+        await harness.clock.advance(30_000)
+        harness.localRouter.deliverOrdinary(entryOf('older', 1, time - 1))
         if (isOffline) {
-          await harness.clock.advance(60_000)
+          await harness.clock.advance(120_000)
           reader = await harness.connect('reader', PERSISTENT)
         }
         assert.deepEqual(await received(), ['', 'older', ''])

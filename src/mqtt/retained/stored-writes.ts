@@ -16,6 +16,8 @@ const NO_BYTES = new Uint8Array(0)
 
 /** How long a write may take to reach this member after it has reached a session elsewhere. */
 const AHEAD_MS = 10_000
+/** After an outage, the nodes with older writes in their outboxes return at different times. */
+const KEEP_MS = 60_000
 
 /** Finds a topic's stored write, a message or a deletion, whether this member has its own index or shares one (PROTOCOL 10.11). */
 export class StoredWrites {
@@ -39,7 +41,7 @@ export class StoredWrites {
     const latest = this.latestOf(topic)
     if (latest !== undefined && compareStamps(stamp, latest.stamp) <= 0)
       return void this.#ahead.get(topic)?.sentBy.add(session)
-    if (this.#ahead.size === 0) this.#clock.schedule(AHEAD_MS, () => this.#ahead.clear())
+    if (this.#ahead.size === 0) this.#clock.schedule(KEEP_MS, () => this.#ahead.clear())
     this.#ahead.set(topic, { write, sentBy: new Set([session]) })
   }
 
