@@ -69,6 +69,8 @@ export interface OwnCoverage {
   limitTo(untilMs: number): void
   /** Leaves a gap from the end of the current period to this time. */
   skipTo(atMs: number): void
+  /** Like `current().forgottenMs`, but cheap enough to read for every entry. */
+  readonly forgottenMs: number
   /** Number of entries from peers that the node had no space for. */
   readonly rejections: number
   /** True if the store is that of a reader, which keeps no index (PROTOCOL 10.11). */

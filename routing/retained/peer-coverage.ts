@@ -54,6 +54,8 @@ export class PeerCoverage {
 
   /** True if the peer's message was deleted, provided that this node lacks it. */
   isDeletedIfUnknownHere({ time }: RetainedStamp): boolean {
+    // A tombstone that was dropped since the last call of `compare` is recorded only in the current coverage.
+    if (this.#own.forgottenMs > this.#compared.forgottenMs) this.compare(this.#own.current())
     return this.#missedDeletions().there.mayInclude(wallMsOf(time))
   }
 

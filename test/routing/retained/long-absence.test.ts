@@ -211,6 +211,21 @@ describe('retained messages after an absence that outlasts tombstones', () => {
     assertAllHave({ kept: 'value' })
   })
 
+  it('stay deleted if the tombstone is dropped at any moment of the first comparison', async () => {
+    for (let delayMs = 0; delayMs < 40; delayMs++) {
+      reset()
+      await startWithData('a', 'away')
+      await kill('away')
+      publish('a', 'deleted', '')
+      await kill('a')
+      await outlastTombstones()
+      await start('a')
+      clock.schedule(delayMs, () => node('a').messages.sweep())
+      await start('away')
+      assertAllHave({ kept: 'value' })
+    }
+  })
+
   it('stay deleted if a new node meets the returning node and an informed one at the same time', async () => {
     await startWithData('informed', 'away')
     await kill('away')
