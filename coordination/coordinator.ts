@@ -266,7 +266,7 @@ export class Coordinator {
     if (!this.#hasLeft) await this.mode.start()
     if (!this.#hasLeft) await this.replication.records.start()
     if (this.#hasLeft) throw leftMeanwhile()
-    this.#trackAbsentNodes(current)
+    this.#trackAbsentNodes(current, configuredIdOf({ ...description, nodeId: this.#options.nodeId }))
     this.leadership.start({
       nodeId: this.#options.nodeId,
       memberKey: this.#registration.key,
@@ -289,10 +289,14 @@ export class Coordinator {
   }
 
   /** Retires this node's former ids, and tracks every other absent node as a possible owner of sessions. */
-  #trackAbsentNodes(epoch: number): void {
+  #trackAbsentNodes(epoch: number, configuredId: NodeId): void {
     // An id that is still tracked as an owner has not completed its failover.
     const owners = new Map(this.#owners.claims())
     const formerIds = new Set(this.replication.records.formerIds())
+    // If the former id's disk was lost, its restored record does not list this disk.
+    if (this.#options.nodeId !== configuredId && this.#options.isRenamed !== true)
+      for (const id of this.absentNodes.filter(absent => isNameOf(configuredId, absent)))
+        if (this.epoch.wasKnownBeforeRestore(this.knownNodes.lastOf(id)?.incarnation)) formerIds.add(id)
     for (const id of formerIds) if (!owners.has(id)) this.knownNodes.retireFormerId(id, this.incarnation)
     const absent = this.absentNodes.filter(id => !owners.has(id) && !formerIds.has(id))
     for (const id of absent) this.#owners.addAbsent(id, epoch)

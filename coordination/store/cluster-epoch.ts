@@ -8,10 +8,11 @@
  * only code that goes on to register and reclaim may call it; other code calls `isCurrent`.
  */
 import type { CoordinationEntry, CoordinationWatch } from '../../core/ports/coordination-store.ts'
-import type { FencingToken, NodeId } from '../../core/ids.ts'
+import type { FencingToken, Incarnation, NodeId } from '../../core/ids.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { PrimaryDiskMark, EpochMark, EpochMemory } from '../../core/ports/storage/epoch-memory.ts'
 import type { AwaitedOwners } from '../members/awaited-owners.ts'
+import { incarnationAt } from '../records/incarnation-record.ts'
 import { entryOf, isAtRevision, keyOf, readOnly, resultOf } from './store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
@@ -68,6 +69,13 @@ export class ClusterEpoch {
   /** True if an earlier process has joined with this data directory. */
   get isReturning(): boolean {
     return this.#remembered !== undefined
+  }
+
+  /** True if `incarnation` is from an earlier epoch, and had begun when this data directory last belonged to a member with a replica record. */
+  wasKnownBeforeRestore(incarnation: Incarnation = Infinity): boolean {
+    const mark = this.#remembered
+    if (mark?.title === undefined || incarnation >= incarnationAt(this.#current, 0)) return false
+    return incarnation <= incarnationAt(mark.epoch, mark.revision)
   }
 
   /** The latest epoch in which all of this node's sessions were claimed or verified. */
