@@ -380,6 +380,29 @@ describe('A subscriber’s last retained write', () => {
         assert.deepEqual(await received(), ['', 'older', ''])
       })
 
+    it('is repeated once for each of two subscription identifiers', async () => {
+      harness = new MqttHarness({ inflightMax: 1, overlappingSubscriptions: 'separate' })
+      device = await harness.connect('device')
+      reader = await harness.connect('reader', PERSISTENT)
+      for (const [index, topic] of ['#', 'status'].entries()) {
+        const properties = { subscriptionIdentifier: index + 1 }
+        reader.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic, qos: 1 }], properties })
+        await harness.settle()
+      }
+      await publish(harness, device, 'other', 'in flight')
+      await write('stored', 1)
+      harness.localRouter.deliverOrdinary(entryOf('older', 1, timeOfWallMs(harness.clock.wallNow() - 5000)))
+      await harness.settle()
+      assert.deepEqual((await received()).slice(1), [
+        'stored',
+        'stored',
+        'older',
+        'older',
+        'stored',
+        'stored',
+      ])
+    })
+
     it('is not repeated if it follows in the queue', async () => {
       reader.vanish()
       for (const payload of ['1', '2', '3']) await write(payload, 1)

@@ -119,7 +119,8 @@ export class RetainedRepeats implements RepeatPort {
     const last = isQueuedRepeat(message) ? this.#lastSent.get(session)?.get(message.topic) : undefined
     const stamp = last && queuedStampOf(message)
     if (last === undefined || stamp === undefined || compareStamps(stamp, last.stamp) > 0) return false
-    return last.subscriptionIdentifiers.join() === copy.subscriptionIdentifiers.join()
+    // The last message may have been one of several copies. A copy for another subscription is still needed.
+    return last.subscriptionIdentifiers.every(identifier => copy.subscriptionIdentifiers.includes(identifier))
   }
 
   isOutdated(write: RetainedEntry): boolean {

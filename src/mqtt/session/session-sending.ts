@@ -174,7 +174,11 @@ export abstract class SessionSending extends SessionQueue {
         // Drop it [MQTT-3.3.2-5], unless it is a retransmission to a client [MQTT-4.3.3-7]. A durable queue always sends a new PUBLISH.
         this.countDrop('droppedExpired')
         this.forget(queue.dropNext())
-      } else if (!message.duplicate && this.services.repeats.isNeedless(this, publication, message)) {
+      } else if (
+        !message.duplicate &&
+        message.isCopy !== true &&
+        this.services.repeats.isNeedless(this, publication, message)
+      ) {
         this.forget(queue.dropNext())
       } else if (this.services.overlaps.copyCount(message) > 1) {
         this.services.journal.atomically(() => this.#replaceWithCopies(message, publication))

@@ -14,7 +14,6 @@ import { listSize, parseList } from '../../../core/subscription-list.ts'
 import { isSharedFilter, topicMatches } from '../../../core/topic.ts'
 import type { DeliveryQueue } from './delivery-queue.ts'
 import type { MqttServices } from '../mqtt-services.ts'
-import type { SessionHistory } from '../migration/session-history.ts'
 import { parseFilter } from './shared-filter.ts'
 
 interface Subscriber extends LocalDelivery {
@@ -23,7 +22,7 @@ interface Subscriber extends LocalDelivery {
   readonly isJournaled: boolean
   readonly departure: object | undefined
   readonly tails: readonly TailMark[]
-  readonly history: Pick<SessionHistory, 'ignoreTailWatermarks'>
+  readonly history: { ignoreTailWatermarks(): void }
   readonly queue: Pick<DeliveryQueue, 'nextPosition'>
 }
 
