@@ -97,9 +97,8 @@ export class EtcdCalls {
         // A refusal from an endpoint not verified to be in this cluster is not final in the first round: the next endpoint may accept.
         const isFinal = this.#cluster.isAdmitted(endpoint) || attempt >= endpointCount
         if (kind === 'refused' && isFinal) return { fault }
-        // Keep a diagnosis: a rejected certificate can also show as a plain reset, and the last attempt may only run out of time.
         const earlier = faults.get(endpoint)
-        if (earlier === undefined || !NEEDS_OPERATOR.has(earlier.name) || NEEDS_OPERATOR.has(fault.name)) {
+        if (earlier === undefined || !explains(earlier, fault)) {
           faults.delete(endpoint)
           faults.set(endpoint, fault)
         }
@@ -130,6 +129,12 @@ export class EtcdCalls {
       reason,
     })
   }
+}
+
+/** A rejected certificate can also show as a plain reset, and the last attempt may only run out of time. */
+function explains(earlier: EtcdFault, later: EtcdFault): boolean {
+  if (earlier.name === 'name-unknown') return later.name === 'late'
+  return NEEDS_OPERATOR.has(earlier.name) && !NEEDS_OPERATOR.has(later.name)
 }
 
 /** Returns the last fault of the highest weight. */

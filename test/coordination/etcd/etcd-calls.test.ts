@@ -29,6 +29,11 @@ describe('EtcdCalls', () => {
     assert.equal(await faultAfter(LEARNER, '4 DEADLINE_EXCEEDED: Deadline exceeded'), 'learner')
   })
 
+  it('reports an unknown host name although the last attempt ran out of time', async () => {
+    const errors = ['14 UNAVAILABLE: Name resolution failed', '4 DEADLINE_EXCEEDED: Deadline exceeded']
+    assert.equal(await faultAfter(...errors), 'name-unknown')
+  })
+
   it('reports that the endpoint is a learner although it had no leader at first', async () => {
     assert.equal(await faultAfter('14 UNAVAILABLE: etcdserver: no leader', LEARNER), 'learner')
   })
