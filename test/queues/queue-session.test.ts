@@ -8,6 +8,7 @@ import { OutputScheduler } from '../../src/mqtt/connection/output-scheduler.ts'
 import { lateMessageOf } from '../../src/queues/partition/dead-letter.ts'
 import { OverlappingSubscriptions } from '../../src/mqtt/session/overlapping-subscriptions.ts'
 import { QueueDispatcher } from '../../src/queues/partition/queue-dispatcher.ts'
+import { QueuedConnectorMessage } from '../../src/queues/partition/message-origin.ts'
 import { QueueSession } from '../../src/queues/partition/queue-session.ts'
 import { MemoryStore } from '../../sim/ports/memory-store.ts'
 import { defaultOptions, MqttHarness } from '../mqtt/support/mqtt-harness.ts'
@@ -116,6 +117,18 @@ describe('QueueSession', () => {
     await commit()
     const [first = NaN, second = NaN] = delivered.map(({ publication }) => publication.expiresAtMs)
     assert.ok(Math.abs(second - first) <= 1, `the expiry moved by ${second - first} ms`)
+  })
+
+  it('gives a message the same id if its partition stored it before knowing the connector', async () => {
+    const ids: string[] = []
+    const partition = { id: 'out.3.0', part: { of: { id: 'out' } } as never }
+    for (const known of [{ connector: {} as never }, {}]) {
+      const { session, delivered, commit } = openQueue('out', { ...partition, ...known })
+      session.append({ ...message, id: { incarnation: 7, number: 1 } })
+      await commit()
+      ids.push(new QueuedConnectorMessage(delivered[0] as Delivery, 't', undefined).id)
+    }
+    assert.deepEqual(ids, ['out-7-1', 'out-7-1'])
   })
 
   it('frees no credit when a consumer acknowledges messages of an earlier attachment', async () => {

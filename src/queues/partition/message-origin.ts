@@ -105,12 +105,13 @@ export class QueuedConnectorMessage implements ConnectorMessage {
   }
 }
 
-/** Decodes the `encodeOrigin` record. If an older release stored none, derives the fields from the publication. */
+/** Decodes the `encodeOrigin` record. A partition that migrated to a node before its declaration stored none, so the fields are derived. */
 function decodeOrigin({ publication, queueId, position }: Delivery): Origin {
   const fields = RECORD.exec(publication.publisher)
   if (fields === null) {
     const { qos, retain } = publication
-    const id = stableId(queueId, publication) ?? `${queueId}-p${position.toString(36)}`
+    const [connectorId = queueId] = queueId.split('.', 1) // without the partition's label
+    const id = stableId(connectorId, publication) ?? `${queueId}-p${position.toString(36)}`
     const { enqueuedUs } = metadataOf(publication)
     return { id, enqueuedUs, qos, retain, stamp: undefined, publisher: undefined }
   }
