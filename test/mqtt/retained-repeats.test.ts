@@ -403,6 +403,18 @@ describe('A subscriber’s last retained write', () => {
       ])
     })
 
+    it('is a deletion from before the start whose tombstone is gone when the queue is sent', async () => {
+      reader.vanish()
+      await harness.settle()
+      const time = timeOfWallMs(harness.clock.wallNow() - 5000)
+      harness.broker.retained.apply(entryOf('', 1, time))
+      harness.localRouter.deliverOrdinary(entryOf('older', 1, time - 1))
+      await harness.settle()
+      harness.broker.retained.discard('status')
+      reader = await harness.connect('reader', PERSISTENT)
+      assert.deepEqual(await received(), ['older', ''])
+    })
+
     it('is not repeated if it follows in the queue', async () => {
       reader.vanish()
       for (const payload of ['1', '2', '3']) await write(payload, 1)

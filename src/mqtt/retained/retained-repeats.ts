@@ -85,12 +85,13 @@ export class RetainedRepeats implements RepeatPort {
 
   /**
    * A repeat that is queued early survives a crash, except at QoS 0. It is premature if a tail can still change the order, or if the write was
-   * stored before this process started, because its forward may then have been awaited.
+   * stored before this process started, because its forward may then have been awaited. A deletion cannot wait, since its tombstone expires.
    */
   #mayRepeatEarly(session: Recipient, topic: string): boolean {
     if (hasTails(session)) return false
     const latest = this.#stored.latestOf(topic)
-    return latest === undefined || (latest.qos > 0 && latest.stamp.time >= this.#startTime)
+    if (latest === undefined) return true
+    return latest.qos > 0 && (isTombstone(latest) || latest.stamp.time >= this.#startTime)
   }
 
   /** QoS 1 allows a needless duplicate, so it does not rely on the repeat for an earlier retransmission. */
