@@ -227,7 +227,10 @@ export class SessionTransfer {
       ? this.#tails.take(clientId, { nodeId: from.nodeId, token }, tail)
       : 'later'
     if (typeof answer === 'string') {
-      this.#context.channel.send(from.nodeId, { ...reply, state: answer })
+      const refuse = (): void => void this.#context.channel.send(from.nodeId, { ...reply, state: answer })
+      // `gone` makes the old owner delete its messages, and may result from an earlier copy of this frame that is not committed yet.
+      if (answer === 'gone') this.#tails.whenStored(refuse)
+      else refuse()
       return true
     }
     const kept = { ...reply, state: 'kept', ...answer, lastJoin: this.#context.lastJoin() }

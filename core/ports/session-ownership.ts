@@ -80,7 +80,7 @@ export type FreezeAnswer = 'frozen' | 'busy' | 'nothing'
 /**
  * The new owner's response to a frame of the migration tail (`TailFrame`): the next position expected. Earlier messages, unless dropped,
  * are durable once `whenStored` calls back. `later`: the session is migrating or being claimed, or the node is suspended, so retry. `gone`:
- * no session here expects the tail.
+ * no session here expects the tail; this too is durable only once `whenStored` calls back.
  */
 export type TailAnswer = { readonly position: number; readonly isRouted: boolean } | 'later' | 'gone'
 
