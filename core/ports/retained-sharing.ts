@@ -45,6 +45,8 @@ export interface RetainedSharing {
   readonly hasSpace: boolean | undefined
   /** Undefined if this member's own index is complete. */
   readonly view: SharedIndexView | undefined
+  /** The age of the latest time as of which this member's index is known to equal those of all linked members. */
+  readonly agreedAgoMs: number
   /** Returns the version of the topic that this worker has recently published or delivered, while it uses a shared index. */
   recentOf(topic: string): RetainedEntry | undefined
   /** True if this worker uses a shared index, and its subscribers have received a newer version. */

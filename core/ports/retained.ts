@@ -193,8 +193,10 @@ export interface RetainedReplica {
   applyUnrouted(entry: RetainedEntry, isFromBatch?: boolean): boolean
   /** Like `RetainedJournal.readPage`, but logs a failure and returns no entries. */
   readPage(after: string): Promise<readonly RetainedEntry[]>
-  /** Removes the topic's entry, which a peer has shown to be deleted or replaced. */
+  /** Removes the topic's entry without telling subscribers. */
   discard(topic: string): void
+  /** Removes a message that a peer has shown to be deleted or replaced. Subscribers get a deletion if nothing takes its place. */
+  discardOutdated(message: RetainedEntry): void
   /** Stores the missing payload of the topic's entry. Returns false if no payload is missing, or if the stamp or length differs. */
   hold(topic: string, stamp: RetainedStamp, payload: Uint8Array): boolean
   /** Drops the local payload, which other nodes store, if the topic's entry has this stamp. */

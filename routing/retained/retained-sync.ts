@@ -206,6 +206,12 @@ export class RetainedSync {
     return this.#peers.get(nodeId)?.agreedUntilMs ?? 0
   }
 
+  /** The earliest `agreedUntilMs` of the linked peers; 0 if there is none. */
+  get allAgreedUntilMs(): number {
+    const times = [...this.#peers.values()].filter(peer => peer.isLinkUp).map(peer => peer.agreedUntilMs)
+    return times.length === 0 ? 0 : Math.min(...times)
+  }
+
   onSynchronizedChanged(listener: () => void): void {
     this.#listeners.push(listener)
   }

@@ -127,7 +127,8 @@ export class SyncPass {
       if (difference <= 0) continue
       wanted.push(topic)
       // The peer may drop its expired tombstone before it is asked for it.
-      if (isInDoubt(coverage, mine) && !coverage.isDeletedIfUnknownHere(stamp)) replica.discard(topic)
+      if (mine && isInDoubt(coverage, mine) && !coverage.isDeletedIfUnknownHere(stamp))
+        replica.discardOutdated(mine)
     }
     this.#wantedCount += wanted.length
     if (wanted.length > 0) this.#send({ type: 'want', topics: wanted })
@@ -187,8 +188,9 @@ export class SyncPass {
     const lacking: string[] = []
     for (const topic of topics) {
       if (this.#named.has(topic)) continue
-      if (isInDoubt(this.#peer.coverage, replica.entryOf(topic))) {
-        replica.discard(topic)
+      const mine = replica.entryOf(topic)
+      if (mine && isInDoubt(this.#peer.coverage, mine)) {
+        replica.discardOutdated(mine)
         this.#peer.discarded++
       } else lacking.push(topic)
     }

@@ -132,6 +132,7 @@ export class MqttBroker {
     this.retained.unroutedListeners.add(entry => {
       if (this.retained.sharing?.storedUnrouted(entry) !== true) deliverLate(late, entry)
     })
+    this.retained.onDiscarded = message => this.repeats.discarded(message)
     this.retained.onRestamp = topic => stopLateDelivery(late, topic)
     this.#retainedSweep = this.#scheduleSweep()
   }

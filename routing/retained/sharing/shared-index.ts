@@ -37,7 +37,10 @@ import { QUERY_CURSOR, TopicQueries } from './topic-queries.ts'
 export interface SharingComponents
   extends Omit<SharingContext, 'links' | 'barrier' | 'role'>, BarrierComponents {
   readonly batches: Pick<BatchSender, 'distribute' | 'flushMatching'>
-  readonly sync: Pick<RetainedSync, 'setMembers' | 'agreedUntilMs' | 'isSynchronized' | 'clockComplaints'>
+  readonly sync: Pick<
+    RetainedSync,
+    'setMembers' | 'agreedUntilMs' | 'allAgreedUntilMs' | 'isSynchronized' | 'clockComplaints'
+  >
   /** Publishes the role in the member record. */
   readonly announce: (role: RetainedRole | undefined) => void
 }
@@ -113,6 +116,10 @@ export class SharedIndex implements RetainedSharing {
 
   get view(): SharedIndexView | undefined {
     return this.hasCompleteIndex ? undefined : this.#reader?.view
+  }
+
+  get agreedAgoMs(): number {
+    return this.#context.clock.wallNow() - this.#context.sync.allAgreedUntilMs
   }
 
   get hasSpace(): boolean | undefined {

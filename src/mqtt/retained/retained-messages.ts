@@ -64,6 +64,7 @@ export class RetainedMessages implements RetainedReplica {
   readonly unroutedListeners = new Set<(entry: RetainedEntry) => void>()
   /** Called before a clock correction restamps or drops a topic's entry. */
   onRestamp: ((topic: string) => void) | undefined
+  onDiscarded: ((message: RetainedEntry) => void) | undefined
   sharing: RetainedSharing | undefined
   readonly budget: ScanBudget
   readonly #scans: BackgroundScans
@@ -462,6 +463,11 @@ export class RetainedMessages implements RetainedReplica {
   discard(topic: string): void {
     this.#set(topic, undefined)
     this.#journal.delete(topic)
+  }
+
+  discardOutdated(message: RetainedEntry): void {
+    this.discard(message.topic)
+    this.onDiscarded?.(message)
   }
 
   /** Implements `RecordsInMemory.rewriteRetained`. Anti-entropy brings a forgotten message back from the other members. */

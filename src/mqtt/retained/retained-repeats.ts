@@ -17,6 +17,7 @@ import { compareStamps, isTombstone } from '../../../core/retained/retained-entr
 import type { MqttServices } from '../mqtt-services.ts'
 import type { IdentifiedCopy } from '../session/session-client.ts'
 import { Session } from '../session/session.ts'
+import { DoubtedWrites } from './doubted-writes.ts'
 import type { Recipient, RepeatPort } from './repeat-port.ts'
 import type { RetainedMessages } from './retained-messages.ts'
 import { StoredWrites } from './stored-writes.ts'
@@ -37,6 +38,7 @@ export class RetainedRepeats implements RepeatPort {
   readonly #services: RepeatServices
   readonly #retained: RetainedMessages
   readonly #stored: StoredWrites
+  readonly #doubted: DoubtedWrites
   /** The topics on which a session's queue has sent an outdated write. The stored one usually follows in the queue. */
   readonly #outdated = new Map<Recipient, TopicSet>()
   /** By topic, the write that a session has sent last. Kept until its queue has been sent and its migration tails have ended. */
@@ -59,6 +61,10 @@ export class RetainedRepeats implements RepeatPort {
     this.#services = services
     this.#retained = retained
     this.#stored = new StoredWrites(retained, services.timeline, services.clock)
+    this.#doubted = new DoubtedWrites(retained, services, (write, sessions) => {
+      this.#stored.noteFound(write)
+      for (const session of sessions) this.#repeat(session, write.topic)
+    })
     this.#awaited = retained.newTopicSet()
     this.#startTime = timeOfWallMs(services.clock.wallNow())
   }
@@ -66,6 +72,7 @@ export class RetainedRepeats implements RepeatPort {
   stop(): void {
     this.#isStopped = true
     this.#flush?.cancel()
+    this.#doubted.stop()
   }
 
   delivered(session: Recipient, write: RetainedEntry, copy: IdentifiedCopy, isSent: boolean): void {
@@ -73,6 +80,7 @@ export class RetainedRepeats implements RepeatPort {
     if (isSent && (hasTails(session) || this.awaitsCatchUp(session))) this.#noteSent(session, write, copy)
     if (this.#stored.isCurrent(write)) {
       this.#settle(session, topic)
+      this.#doubted.settle(session, topic)
       this.#noteIfUnstored(write)
       if (isTombstone(write) && this.#retained.sharing?.view === undefined)
         this.#stored.noteReceived(write, session)
@@ -162,6 +170,15 @@ export class RetainedRepeats implements RepeatPort {
       this.#postpone(match.subscriber, topic)
     this.#awaited.add(topic)
     this.#scheduleFlush()
+  }
+
+  /** Call for a message that anti-entropy has removed without a tombstone. */
+  discarded(message: RetainedEntry): void {
+    const subscribers = this.#services.index.match(message.topic, false).map(({ subscriber }) => subscriber)
+    this.#doubted.add(
+      message,
+      subscribers.filter(session => session instanceof Session && session.isClient),
+    )
   }
 
   #noteSent(session: Recipient, { topic, stamp }: RetainedEntry, copy: IdentifiedCopy): void {

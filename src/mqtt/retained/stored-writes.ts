@@ -24,8 +24,11 @@ export class StoredWrites {
   readonly #retained: RetainedMessages
   readonly #timeline: Pick<Timeline, 'now'>
   readonly #clock: Clock
-  /** Writes that sessions have had and this member has not stored: recent ones from migrations, and deletions that are too old to store. */
-  readonly #ahead = new Map<string, { readonly write: RetainedEntry; readonly sentBy: Set<Recipient> }>()
+  /** Writes that this member has not stored: recent ones from migrations, deletions that are too old to store, and those of `noteFound`. */
+  readonly #ahead = new Map<
+    string,
+    { readonly write: RetainedEntry; readonly sentBy: Set<Recipient> | undefined }
+  >()
 
   constructor(retained: RetainedMessages, timeline: Pick<Timeline, 'now'>, clock: Clock) {
     this.#retained = retained
@@ -38,17 +41,29 @@ export class StoredWrites {
     const { topic, stamp } = write
     if (!write.retain || (!isTombstone(write) && this.#retained.hybridClock.ageMs(stamp.time) > AHEAD_MS))
       return
+    if (this.#isNew(write)) this.#keep(write, new Set([session]))
+    else this.#ahead.get(topic)?.sentBy?.add(session)
+  }
+
+  /** Call for a current write whose forward no session will get any more. */
+  noteFound(write: RetainedEntry): void {
+    if (this.#isNew(write)) this.#keep(write, undefined)
+  }
+
+  #isNew({ topic, stamp }: RetainedEntry): boolean {
     const latest = this.latestOf(topic)
-    if (latest !== undefined && compareStamps(stamp, latest.stamp) <= 0)
-      return void this.#ahead.get(topic)?.sentBy.add(session)
+    return latest === undefined || compareStamps(stamp, latest.stamp) > 0
+  }
+
+  #keep(write: RetainedEntry, sentBy: Set<Recipient> | undefined): void {
     if (this.#ahead.size === 0) this.#clock.schedule(KEEP_MS, () => this.#ahead.clear())
-    this.#ahead.set(topic, { write, sentBy: new Set([session]) })
+    this.#ahead.set(write.topic, { write, sentBy })
   }
 
   /** True for a write that only other sessions have brought along. This one will get its forward. */
   isStillToArrive(write: Publication, session: Recipient): boolean {
     const ahead = this.#ahead.get(write.topic)
-    return ahead !== undefined && ahead.write.stamp === write.stamp && !ahead.sentBy.has(session)
+    return ahead !== undefined && ahead.write.stamp === write.stamp && ahead.sentBy?.has(session) === false
   }
 
   /** Returns the newest write that this member has in memory. Its payload may be missing. */
@@ -68,8 +83,7 @@ export class StoredWrites {
   /** True for a current write that this member has not stored, although it has its own index. */
   lacks(write: RetainedEntry): boolean {
     if (this.#retained.latestChange.is(write) || this.#retained.sharing?.view !== undefined) return false
-    const latest = this.latestOf(write.topic)
-    return latest === undefined || compareStamps(latest.stamp, write.stamp) < 0
+    return this.#isNew(write)
   }
 
   /** True if a newer write is known to be the same for a subscriber, such as a will that two nodes have published. */

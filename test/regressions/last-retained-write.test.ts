@@ -1,0 +1,65 @@
+import assert from 'node:assert/strict'
+import type { SimClient } from '../../sim/clients/sim-client.ts'
+import { ClusterWorld } from '../node/support/cluster-world.ts'
+import { brokerOf } from './support.ts'
+
+const TOMBSTONE_TTL_MS = 10_000
+/** Long enough for a sweep to remove an expired tombstone. */
+const FORGET_MS = TOMBSTONE_TTL_MS + 60_000
+
+describe('A subscriber’s last retained write after a long outage', () => {
+  let world: ClusterWorld
+  let writer: SimClient
+  const received = (): string[] => world.receivedBy('watcher')
+
+  async function start(isIndexShared = false): Promise<void> {
+    const retained = { retainedTombstoneTtlMs: TOMBSTONE_TTL_MS, isIndexShared }
+    world = await ClusterWorld.start(1, { retained, ...(isIndexShared && { workers: 2 }) })
+    await world.clock.advance(20_000)
+    await world.subscribe('watcher', isIndexShared ? 'node-0.w1' : 'node-0', 'light')
+    writer = await world.connect('writer', 'node-1')
+  }
+
+  /** Blocks or unblocks the links between the workers of node-0 and all others. */
+  function setLinks(change: 'block' | 'unblock'): void {
+    const ids = world.nodes.flatMap(({ nodeId }) => [nodeId, `${nodeId}.w1`])
+    for (const inside of ['node-0', 'node-0.w1'])
+      for (const outside of ids.filter(id => !id.startsWith('node-0'))) {
+        world.conditions[change](inside, outside)
+        world.conditions[change](outside, inside)
+      }
+  }
+
+  async function duringOutage(act: () => unknown): Promise<void> {
+    setLinks('block')
+    await world.clock.advance(20_000)
+    await act()
+    await world.clock.advance(FORGET_MS)
+    setLinks('unblock')
+    await world.clock.advance(40_000)
+  }
+
+  for (const isIndexShared of [false, true])
+    describe(isIndexShared ? 'on a worker without an index' : 'on a node with an index', () => {
+      beforeEach(async () => {
+        await start(isIndexShared)
+        writer.publish('light', 1, { retain: true })
+        await world.clock.advance(5000)
+      })
+
+      for (const qos of [0, 1] as const)
+        it(`is a single deletion if that was published at QoS ${qos} and its tombstone is gone`, async () => {
+          await duringOutage(() => writer.publish('light', qos, { retain: true, isEmpty: true }))
+          assert.equal(brokerOf(world.node('node-0')).mqtt.retained.get('light'), undefined)
+          assert.deepEqual(received(), ['writer-1', ''])
+        })
+
+      it('is a message that has replaced the old one, without a deletion before it', async () => {
+        await duringOutage(() => {
+          writer.publish('other', 0, { retain: true, isEmpty: true })
+          writer.publish('light', 0, { retain: true })
+        })
+        assert.deepEqual(received(), ['writer-1', 'writer-3'])
+      })
+    })
+})
