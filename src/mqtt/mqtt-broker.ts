@@ -133,6 +133,7 @@ export class MqttBroker {
       if (this.retained.sharing?.storedUnrouted(entry) !== true) deliverLate(late, entry)
     })
     this.retained.onDiscarded = message => this.repeats.discarded(message)
+    this.retained.onIgnored = message => this.repeats.ignored(message)
     this.retained.onRestamp = topic => stopLateDelivery(late, topic)
     this.#retainedSweep = this.#scheduleSweep()
   }

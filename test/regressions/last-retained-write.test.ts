@@ -62,4 +62,22 @@ describe('A subscriber’s last retained write after a long outage', () => {
         assert.deepEqual(received(), ['writer-1', 'writer-3'])
       })
     })
+  for (const isIndexShared of [false, true])
+    describe(`after a forward that is older than the tombstones, on ${isIndexShared ? 'a worker without' : 'a node with'} an index`, () => {
+      beforeEach(() => start(isIndexShared))
+
+      for (const qos of [0, 1] as const)
+        it(`is a single deletion if that has followed at QoS ${qos}`, async () => {
+          await duringOutage(() => {
+            writer.publish('light', 1, { retain: true })
+            writer.publish('light', qos, { retain: true, isEmpty: true })
+          })
+          assert.deepEqual(received(), ['writer-1', ''])
+        })
+
+      it('is that message if it is still stored', async () => {
+        await duringOutage(() => writer.publish('light', 1, { retain: true }))
+        assert.deepEqual(received(), ['writer-1'])
+      })
+    })
 })

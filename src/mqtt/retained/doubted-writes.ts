@@ -64,9 +64,13 @@ export class DoubtedWrites {
     this.#schedule()
   }
 
-  /** Call when a session has been given its topic's current write. */
-  settle(session: Recipient, topic: string): void {
-    if (this.#doubts.size > 0) this.#doubts.get(topic)?.sessions.delete(session)
+  /** Call when a session has been given a write that seems to be current. */
+  delivered(session: Recipient, write: RetainedEntry): void {
+    const doubt = this.#doubts.size > 0 ? this.#doubts.get(write.topic) : undefined
+    if (doubt === undefined) return
+    if (isTombstone(write) || compareStamps(write.stamp, doubt.message.stamp) > 0)
+      doubt.sessions.delete(session)
+    else doubt.sessions.add(session)
   }
 
   #schedule(): void {

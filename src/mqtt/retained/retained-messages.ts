@@ -65,6 +65,7 @@ export class RetainedMessages implements RetainedReplica {
   /** Called before a clock correction restamps or drops a topic's entry. */
   onRestamp: ((topic: string) => void) | undefined
   onDiscarded: ((message: RetainedEntry) => void) | undefined
+  onIgnored: ((forwarded: RetainedEntry) => void) | undefined
   sharing: RetainedSharing | undefined
   readonly budget: ScanBudget
   readonly #scans: BackgroundScans
@@ -218,13 +219,13 @@ export class RetainedMessages implements RetainedReplica {
    */
   applyForwarded(entry: RetainedEntry): boolean {
     const stampMs = wallMsOf(entry.stamp.time)
-    const forgottenMs = Math.max(
-      this.coverage.forgottenMs,
-      this.#services.clock.wallNow() - this.tombstoneTtlMs,
-    )
+    const expiredMs = this.#services.clock.wallNow() - this.tombstoneTtlMs
+    const forgottenMs = Math.max(this.coverage.forgottenMs, expiredMs)
     const mayBeDeleted = stampMs <= forgottenMs && this.entryOf(entry.topic) === undefined
     // A will is cached, so that `repeatsWill` recognizes it.
-    return !(mayBeDeleted && this.coverage.wasOfflineAt(stampMs)) && this.apply(entry, isWillId(entry.id))
+    if (!mayBeDeleted || !this.coverage.wasOfflineAt(stampMs)) return this.apply(entry, isWillId(entry.id))
+    if (!isTombstone(entry)) this.onIgnored?.(entry)
+    return false
   }
 
   applyUnrouted(entry: RetainedEntry, isFromBatch = false): boolean {

@@ -80,7 +80,7 @@ export class RetainedRepeats implements RepeatPort {
     if (isSent && (hasTails(session) || this.awaitsCatchUp(session))) this.#noteSent(session, write, copy)
     if (this.#stored.isCurrent(write)) {
       this.#settle(session, topic)
-      this.#doubted.settle(session, topic)
+      this.#doubted.delivered(session, write)
       this.#noteIfUnstored(write)
       if (isTombstone(write) && this.#retained.sharing?.view === undefined)
         this.#stored.noteReceived(write, session)
@@ -179,6 +179,11 @@ export class RetainedRepeats implements RepeatPort {
       message,
       subscribers.filter(session => session instanceof Session && session.isClient),
     )
+  }
+
+  /** Call for a forwarded message that is not stored because it may have been deleted, before it is delivered. */
+  ignored(message: RetainedEntry): void {
+    this.#doubted.add(message, [])
   }
 
   #noteSent(session: Recipient, { topic, stamp }: RetainedEntry, copy: IdentifiedCopy): void {
