@@ -101,7 +101,7 @@ export class ClusterOwnership implements SessionOwnership {
       ask: (...request) => handoff.ask(...request),
     }))
     transport.addPeerListener({ onPeerUp: () => claims.reviewWaits(), onPeerDown: () => undefined })
-    this.#check = new OwnershipCheck({ ...shared, leaseTtlMs, claims })
+    this.#check = new OwnershipCheck({ ...shared, leaseTtlMs, claims, departures: sessions.departures })
     presence.findLostBy(() => this.#check.findLost())
   }
 

@@ -1,14 +1,14 @@
 /**
  * Checks which sessions this node still owns after a start, a lost lease or a replacement of the coordination store.
  *
- * It reclaims records that a replaced store has lost, and leaves ending sessions to the caller. Invariant: a session
- * never counts as lost merely because a replacement store has no record of it.
+ * It reclaims records that a replaced store has lost, and ends frozen sessions that were taken. The caller ends the others.
+ * Invariant: a session never counts as lost merely because a replacement store has no record of it.
  */
 import { GrapevineError } from '../../core/errors.ts'
 import type { ClientId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
-import type { SessionHolder } from '../../core/ports/session-ownership.ts'
+import type { DepartingSessions, SessionHolder } from '../../core/ports/session-ownership.ts'
 import { pause } from '../../core/backoff.ts'
 import { isAtRevision } from '../store/store-calls.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'
@@ -30,7 +30,8 @@ interface CheckComponents extends CoordinationContext {
   readonly peerLeases: PeerLeases
   readonly claims: SessionClaims
   readonly owned: OwnedSessions
-  readonly held: Pick<SessionHolder, 'renew' | 'willTaken'>
+  readonly held: Pick<SessionHolder, 'leaving' | 'renew' | 'willTaken'>
+  readonly departures: Pick<DepartingSessions, 'forget'>
 }
 
 /** Pause after each transaction that deletes `lost/` keys. */
@@ -86,7 +87,7 @@ export class OwnershipCheck {
   /** Returns the sessions taken or ended while this node was unregistered, or claimed by others first in a replaced store. */
   async findLost(): Promise<readonly ClientId[]> {
     const { store, keys, epoch, claims, owned, peerLeases, presence, registration } = this.#components
-    const { logger, nodeId } = this.#components
+    const { held, departures, logger, nodeId } = this.#components
     const { current } = epoch
     const { incarnation } = registration
     claims.start(incarnation, current)
@@ -95,6 +96,8 @@ export class OwnershipCheck {
       const prefix = keys.lostOf(nodeId, incarnation)
       const sessions = owned.list()
       this.#lostKeys = (await store.range(prefix)).entries
+      for (const clientId of findTakenSessions(this.#lostKeys, prefix, held.leaving(), current).taken)
+        departures.forget(clientId, true)
       const noted = findTakenSessions(this.#lostKeys, prefix, sessions, current)
       const taken = [...noted.taken, ...(await this.#readBack(noted.uncertain))]
       // `findTakenSessions` covers only the sessions that this incarnation claimed, so compare the others on disk with their records.

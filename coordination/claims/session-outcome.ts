@@ -13,10 +13,11 @@ import type { CoordinationContext } from '../coordination-context.ts'
 /**
  * Outcome of an outgoing migration. `kept`: the ownership record names this node, and a claimant's compare-and-swap that is still in flight
  * will fail. `moved`: another node owns the session. `ended`: the session has no owner. `unknown`: undecided, e.g. the store is down or
- * was just replaced.
+ * was just replaced. `taken`: another node replaced this node's record without receiving the session.
  */
 export type MigrationOutcome =
-  { readonly outcome: 'kept' | 'ended' | 'unknown' } | { readonly outcome: 'moved'; readonly to: NodeId }
+  | { readonly outcome: 'kept' | 'ended' | 'taken' | 'unknown' }
+  | { readonly outcome: 'moved'; readonly to: NodeId }
 
 /** Values of `how` that `tokenOfStaged` accepts: `moved`, or `reconnect` in case this node claimed the migrated session again. */
 const RESUMED_ORIGINS: ReadonlySet<OwnershipOrigin> = new Set(['moved', 'reconnect'])
@@ -24,6 +25,8 @@ const RESUMED_ORIGINS: ReadonlySet<OwnershipOrigin> = new Set(['moved', 'reconne
 type Lookup = StoredOwnership | undefined | 'unknown'
 
 export interface OutcomesContext extends Pick<CoordinationContext, 'store' | 'random' | 'keys' | 'nodeId'> {
+  /** False while this node is suspended. */
+  isActive(): boolean
   /** True while records may be missing or stale because the store was replaced. If omitted, always false. */
   readonly isSettling?: () => boolean
   /** The nodes that are waited for because they have not reclaimed their sessions in a replaced store. If omitted, none. */
@@ -50,7 +53,9 @@ export class SessionOutcomes {
   async settle(clientId: ClientId, token: FencingToken, to: NodeId): Promise<MigrationOutcome> {
     const { store, random, keys, nodeId, isSettling, awaitedOwners } = this.#context
     const record = await this.#read(clientId)
-    if (record === 'unknown') return { outcome: 'unknown' }
+    // A suspended node first learns from its `lost/` keys which sessions were taken. The record may no longer show that.
+    if (record === 'unknown' || !this.#context.isActive()) return { outcome: 'unknown' }
+    if (record?.from === nodeId && isFreshStartAfter(record, token)) return { outcome: 'taken' }
     if (record?.node !== nodeId || compareTokens(record.token, token) !== 0) return outcomeOf(record, nodeId)
     if (awaitedOwners?.().includes(to) === true) return { outcome: 'unknown' }
     const value = encodeOwnership({ ...record, tokenRevision: token.revision, nonce: newNonce(random) })
@@ -101,6 +106,12 @@ export class SessionOutcomes {
         resolve(ownershipOf(outcome.result.results[index]) ?? missing)
     }
   }
+}
+
+/** True if the record's claim began a new session after `token`. A replaced store may have lost a migration in between. */
+function isFreshStartAfter({ how, token: claimed }: StoredOwnership, token: FencingToken): boolean {
+  const isLater = claimed.epoch === token.epoch && claimed.revision > token.revision
+  return isLater && (how === 'clean' || how === 'owner-lost')
 }
 
 /** Derives the outcome from a record. One that names this node gives `unknown`: a rewrite by `settle` or a local claim must decide. */

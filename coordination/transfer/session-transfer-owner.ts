@@ -295,7 +295,7 @@ export class TransferOwner {
       } else {
         this.#drop(move)
         if (outcome.outcome === 'kept') this.#departures.thaw(move.clientId)
-        else this.#departures.forget(move.clientId)
+        else this.#departures.forget(move.clientId, outcome.outcome === 'taken')
       }
     })
   }

@@ -316,8 +316,9 @@ export class TransferTail implements WaitingTail {
       if (found.outcome === 'kept') {
         if (this.#departures.isLeaving(clientId, token)) this.#departures.thaw(clientId)
         this.#end()
-      } else if (found.outcome === 'ended' || (found.outcome === 'moved' && found.to === refusedBy)) {
-        if (this.#departures.isLeaving(clientId, token)) this.#departures.forget(clientId)
+      } else if (found.outcome === 'moved' ? found.to === refusedBy : found.outcome !== 'unknown') {
+        if (this.#departures.isLeaving(clientId, token))
+          this.#departures.forget(clientId, found.outcome === 'taken')
         this.#end()
       } else if (found.outcome === 'moved' && (found.to !== this.#to || !this.#isOwnerKnown)) {
         if (found.to !== this.#to) this.#unflushedConfirmed = undefined

@@ -209,8 +209,11 @@ export interface DepartingSessions {
    * the routes may have been withdrawn before.
    */
   withdraw(clientId: ClientId, done: (watermarks: readonly MessageId[]) => void): void
-  /** Deletes the session, once the new owner has all of it or no node can need it. */
-  forget(clientId: ClientId): void
+  /**
+   * Deletes the session, once the new owner has all of it or no node can need it. `wasTaken`: other nodes replaced or ended it while they
+   * considered this node dead, so its will has not migrated.
+   */
+  forget(clientId: ClientId, wasTaken?: boolean): void
 }
 
 /** The new owner's side of a session migration. */

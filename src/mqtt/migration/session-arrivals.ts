@@ -40,6 +40,8 @@ export class SessionArrivals implements ArrivingSessions {
     // If the session is migrating back, load the messages not yet forwarded from here, to merge them into its queue.
     const leaving = this.#components.held.get(record.clientId)
     if (leaving?.departure !== undefined) this.#services.reader.readBelow(leaving, Infinity, () => undefined)
+    // This node's own tail mark proves the handover, even if its confirmation was lost.
+    if (record.tails?.some(({ token }) => this.#isOwn(record.clientId, token))) leaving?.markHandedOver()
     this.#services.journal.beginStaged(record, origin)
     this.#staged.set(record.clientId, new StagedSession(record, origin))
   }

@@ -39,7 +39,7 @@ interface DepartureComponents extends SessionComponents {
 
 type DepartureServices = Pick<
   MqttServices,
-  'journal' | 'forwarder' | 'router' | 'barrier' | 'reader' | 'repeats' | 'logger'
+  'journal' | 'forwarder' | 'router' | 'barrier' | 'reader' | 'repeats' | 'willStorage' | 'logger'
 >
 
 export class SessionDepartures implements DepartingSessions {
@@ -223,10 +223,7 @@ export class SessionDepartures implements DepartingSessions {
   }
 
   handedOver(clientId: ClientId): void {
-    const session = this.#components.held.get(clientId)
-    if (session?.departure === undefined || session.departure.isHandedOver === true) return
-    session.departure = { ...session.departure, isHandedOver: true }
-    this.#services.journal.putSession(session.record())
+    this.#components.held.get(clientId)?.markHandedOver()
   }
 
   thaw(clientId: ClientId): void {
@@ -294,9 +291,11 @@ export class SessionDepartures implements DepartingSessions {
     })
   }
 
-  forget(clientId: ClientId): void {
+  forget(clientId: ClientId, wasTaken = false): void {
     const session = this.#components.held.get(clientId)
     if (session?.departure === undefined) return
+    if (wasTaken && session.departure.isHandedOver !== true && this.#services.willStorage.mayBeOnlyHere())
+      this.#components.wills.report(session, 'lost')
     this.#components.held.end(session)
   }
 }

@@ -364,6 +364,12 @@ export class Session extends SessionDelivery implements LocalDelivery {
     this.existingHistory?.keepTailWills()
   }
 
+  markHandedOver(): void {
+    if (this.departure === undefined || this.departure.isHandedOver === true) return
+    this.departure = { ...this.departure, isHandedOver: true }
+    this.saveRecord()
+  }
+
   /** Removes the ended session from routing and frees its queue. The caller must update the journal. */
   withdraw(mayReturn = false): void {
     this.subscriptions.unroute(mayReturn)
