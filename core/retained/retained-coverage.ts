@@ -48,11 +48,15 @@ export function union(a: readonly Period[], b: readonly Period[]): Period[] {
   return merged
 }
 
+export function periodsUntil(periods: readonly Period[], endMs: number): Period[] {
+  return periods
+    .filter(([fromMs]) => fromMs <= endMs)
+    .map(([fromMs, toMs]) => [fromMs, Math.min(toMs, endMs)])
+}
+
 /** Returns the coverage up to `endMs`. */
 export function coverageUntil(coverage: RetainedCoverage, endMs: number): RetainedCoverage {
-  const periods = coverage.periods
-    .filter(([fromMs]) => fromMs <= endMs)
-    .map(([fromMs, toMs]): Period => [fromMs, Math.min(toMs, endMs)])
+  const periods = periodsUntil(coverage.periods, endMs)
   return { ...coverage, periods, forgottenMs: Math.min(coverage.forgottenMs, endMs) }
 }
 

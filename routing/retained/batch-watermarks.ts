@@ -3,7 +3,7 @@
  *
  * An open stream of batches is complete up to its *watermark*, the time in its last batch. If its link is lost, each missing message that
  * was acknowledged is also on one other member. The stream therefore counts as complete once this node has compared with all of them,
- * or with its sender.
+ * or with its sender. A member whose machine has rebooted meanwhile does not count, because it may have lost its latest writes.
  */
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { Clock } from '../../core/ports/clock.ts'
@@ -22,7 +22,7 @@ interface LostStream {
   readonly watermarkMs: number
   /** The latest stamp time that a lost message can have. */
   readonly endMs: number
-  readonly uncompared: Set<NodeId>
+  uncompared: readonly Member[]
   /** Monotonic time after which the coverage continues with a gap. */
   readonly deadlineMs: number
 }
@@ -58,19 +58,18 @@ export class BatchWatermarks {
     const stream = this.#open.get(from)
     if (stream === undefined) return
     this.#open.delete(from)
-    const uncompared = new Set([...stream.members, ...this.#members].map(({ nodeId }) => nodeId))
-    uncompared.delete(from)
+    const uncompared = [...stream.members, ...this.#members].filter(({ nodeId }) => nodeId !== from)
     const endMs = this.#clock.wallNow() + STAMP_AHEAD_MS_MAX
     const deadlineMs = this.#clock.now() + this.#repairMs
     this.#lost.add({ sender: incarnation, watermarkMs: stream.watermarkMs, endMs, uncompared, deadlineMs })
   }
 
   /** Records that this node has all of the peer's messages that are stamped before `untilMs`. */
-  compared({ nodeId, incarnation }: Member, untilMs: number): void {
-    for (const { sender, endMs, uncompared } of this.#lost) {
-      if (endMs > untilMs) continue
-      if (sender === incarnation) uncompared.clear()
-      else uncompared.delete(nodeId)
+  compared({ nodeId, incarnation, lockId }: Member, untilMs: number): void {
+    const isOther = (member: Member): boolean => member.nodeId !== nodeId || member.lockId !== lockId
+    for (const stream of this.#lost) {
+      if (stream.endMs > untilMs) continue
+      stream.uncompared = stream.sender === incarnation ? [] : stream.uncompared.filter(isOther)
     }
     if (this.#lost.size > 0) this.update()
   }
@@ -78,7 +77,7 @@ export class BatchWatermarks {
   /** Call at least once per digest interval. */
   update(): void {
     for (const stream of this.#lost) {
-      const isRepaired = stream.uncompared.size === 0
+      const isRepaired = stream.uncompared.length === 0
       if (!isRepaired && this.#clock.now() < stream.deadlineMs) continue
       if (!isRepaired) this.#coverage.skipTo(stream.endMs)
       this.#lost.delete(stream)

@@ -360,4 +360,50 @@ describe('batches of retained messages', function () {
       for (const node of [0, 1, 2]) assert.equal(await stage.valueOn(node, 'pending'), 'value')
     })
   }
+
+  describe('that are lost while the receiver is briefly cut off from most members', () => {
+    /** Node 2 misses `pending`, which is on nodes 0 and 1 when both crash. Node 1 returns, and node 0 stays offline. */
+    async function loseBatch(doesBackupLoseWrites = false): Promise<void> {
+      await startWithPending({ retained: { retainedTombstoneTtlMs: 20_000 } })
+      // Outstanding batches of node 2 keep node 1 from covering the message.
+      await stage.beginBatching(2)
+      const backup = stage.world.node('node-1')
+      const snapshot = backup.snapshot()
+      const { coverage } = stage.broker(2).mqtt.retained
+      await stage.publish(0, 'pending', 'value')
+      await stage.pass(10)
+      coverage.current()
+      crash(0, 1)
+      await stage.pass(1000)
+      coverage.current()
+      if (doesBackupLoseWrites) {
+        backup.rollBack(snapshot)
+        backup.remount()
+      }
+      backup.boot()
+      await stage.pass(20_000)
+    }
+
+    async function deleteAndOutlastTombstone(topic: string): Promise<void> {
+      await stage.publish(2, topic, '')
+      await stage.pass(21_000)
+      for (const node of [1, 2]) stage.broker(node).mqtt.retained.sweep()
+      await stage.boot(1)
+      await stage.pass(10_000)
+    }
+
+    it('stay deleted when their origin returns', async () => {
+      await loseBatch()
+      assert.equal(await stage.valueOn(2, 'pending'), 'value')
+      await deleteAndOutlastTombstone('pending')
+      for (const node of [0, 1, 2]) assert.equal(await stage.valueOn(node, 'pending'), undefined)
+    })
+
+    it('are not taken for deleted because the second copy was lost in a reboot', async () => {
+      await loseBatch(true)
+      assert.equal(await stage.valueOn(2, 'pending'), undefined)
+      await deleteAndOutlastTombstone('frequent')
+      for (const node of [0, 1, 2]) assert.equal(await stage.valueOn(node, 'pending'), 'value')
+    })
+  })
 })

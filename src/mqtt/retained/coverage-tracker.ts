@@ -8,12 +8,13 @@
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { OwnCoverage, RetainedJournal, Reception } from '../../../core/ports/retained.ts'
 import {
-  coverageUntil,
   covers,
   isReaderCoverage,
   NO_COVERAGE,
+  periodsUntil,
   READER_COVERAGE,
   union,
+  type Period,
   type RetainedCoverage,
 } from '../../../core/retained/retained-coverage.ts'
 import type { MqttServices } from '../mqtt-services.ts'
@@ -37,6 +38,8 @@ export class CoverageTracker implements OwnCoverage {
   /** The time from which the current period continues, and the time that it must not pass. */
   #continuesAtMs = 0
   #limitMs = Infinity
+  /** The parts of earlier periods that were beyond the limit when reception stopped. They are covered once the limit passes them. */
+  #withheld: Period[] = []
 
   constructor(clock: Clock, journal: Pick<RetainedJournal, 'saveCoverage'>) {
     this.#clock = clock
@@ -69,6 +72,8 @@ export class CoverageTracker implements OwnCoverage {
 
   current(): RetainedCoverage {
     if (this.#reception?.isReceiving() !== true) {
+      const untilMs = this.#receivedUntilMs ?? 0
+      if (this.#continuesAtMs < untilMs) this.#withheld.push([this.#continuesAtMs, untilMs])
       this.#receivedUntilMs = undefined
       return this.#coverage
     }
@@ -79,12 +84,10 @@ export class CoverageTracker implements OwnCoverage {
     this.#receivedUntilMs = nowMs
     const [fromMs, toMs] = [isContinued ? this.#continuesAtMs : nowMs, Math.min(nowMs, this.#limitMs)]
     this.#continuesAtMs = Math.max(fromMs, toMs)
-    if (fromMs <= toMs) this.#ownPeriods = union(this.#ownPeriods, [[fromMs, toMs]])
-    this.#coverage = {
-      periods: fromMs <= toMs ? union(periods, [[fromMs, toMs]]) : periods,
-      forgottenMs,
-      joinedMs: Math.min(joinedMs, nowMs),
-    }
+    const added = periodsUntil([...this.#withheld, [fromMs, nowMs]], toMs)
+    this.#withheld = this.#withheld.filter(([, untilMs]) => untilMs > toMs)
+    this.#ownPeriods = union(this.#ownPeriods, added)
+    this.#coverage = { periods: union(periods, added), forgottenMs, joinedMs: Math.min(joinedMs, nowMs) }
     if (!isContinued) this.#saveDueMs = 0
     if (joinedMs > nowMs) this.#write(this.#coverage)
     return this.#coverage
@@ -97,6 +100,7 @@ export class CoverageTracker implements OwnCoverage {
   reset(isOfReader: boolean): void {
     this.#coverage = isOfReader ? READER_COVERAGE : NO_COVERAGE
     this.#ownPeriods = []
+    this.#withheld = []
     this.#receivedUntilMs = undefined
     this.#write(this.#coverage)
   }
@@ -110,6 +114,7 @@ export class CoverageTracker implements OwnCoverage {
   skipTo(atMs: number): void {
     this.current()
     this.#continuesAtMs = Math.max(this.#continuesAtMs, atMs)
+    this.#withheld = []
   }
 
   merge(other: RetainedCoverage): void {
@@ -140,9 +145,10 @@ export class CoverageTracker implements OwnCoverage {
   /** Records that the node could not store a change, so that it no longer vouches for that time or any later one. */
   rejected(stampMs: number): void {
     this.rejections++
+    this.#withheld = []
     this.#receivedUntilMs = undefined
     if (!covers(this.#coverage.periods, stampMs)) return
-    this.#coverage = { ...this.#coverage, periods: coverageUntil(this.#coverage, stampMs - 1).periods }
+    this.#coverage = { ...this.#coverage, periods: periodsUntil(this.#coverage.periods, stampMs - 1) }
     this.#write(this.#coverage)
   }
 
