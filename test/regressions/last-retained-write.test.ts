@@ -80,4 +80,46 @@ describe('A subscriber’s last retained write after a long outage', () => {
         assert.deepEqual(received(), ['writer-1'])
       })
     })
+
+  describe('on a worker without an index that has restarted since a newer write', () => {
+    let other: SimClient
+
+    beforeEach(async () => {
+      world = await ClusterWorld.start(1, { workers: 2, retained: { isIndexShared: true } })
+      await world.clock.advance(20_000)
+      await world.subscribe('watcher', 'node-0.w1', 'light')
+      writer = await world.connect('writer', 'node-1')
+      other = await world.connect('other', 'node-2')
+      world.conditions.block('node-1', 'node-0.w1')
+      await world.clock.advance(20_000)
+      writer.publish('light', 1, { retain: true })
+      await world.clock.advance(5000)
+    })
+
+    async function restartAndForward(): Promise<void> {
+      await world.clock.advance(40_000)
+      world.node('node-0.w1').crash('killed by the test')
+      await world.clock.advance(30_000)
+      world.conditions.unblock('node-1', 'node-0.w1')
+      await world.clock.advance(40_000)
+      assert.notEqual(brokerOf(world.node('node-0.w1')).mqtt.retained.sharing?.view, undefined)
+    }
+
+    for (const [kind, payload, more] of [
+      ['message', 'other-1', {}],
+      ['large message', 'other-1', { isLarge: true }],
+      ['deletion', '', { isEmpty: true }],
+    ] as const)
+      it(`is the stored ${kind}, although an old forward arrives after it`, async () => {
+        other.publish('light', 1, { retain: true, ...more })
+        await restartAndForward()
+        assert.deepEqual(received(), [payload, 'writer-1', payload])
+      })
+
+    it('is not repeated if it follows among the old forwards', async () => {
+      writer.publish('light', 1, { retain: true })
+      await restartAndForward()
+      assert.deepEqual(received(), ['writer-1', 'writer-2'])
+    })
+  })
 })

@@ -1,5 +1,5 @@
 /**
- * Finds out whether a message that subscribers have received was replaced by a write of which this member has no record (PROTOCOL 10.13).
+ * Finds out whether a write that subscribers have received was replaced by one of which this member has no record (PROTOCOL 10.13).
  *
  * Invariant: a doubt is resolved only after all members have flushed their forwards, so that the result neither overtakes nor duplicates one.
  */
@@ -18,6 +18,8 @@ import type { Recipient } from './repeat-port.ts'
 import type { RetainedMessages } from './retained-messages.ts'
 
 const CHECK_INTERVAL_MS = 1000
+/** A reader may not know of a write that has replaced one of this age: it keeps recent versions only, and none across a restart. */
+const OLD_MS = 10_000
 const TOPICS_MAX = 16_384
 
 type DoubtServices = Pick<MqttServices, 'clock' | 'timeline' | 'forwarder'>
@@ -66,6 +68,13 @@ export class DoubtedWrites {
 
   /** Call when a session has been given a write that seems to be current. */
   delivered(session: Recipient, write: RetainedEntry): void {
+    const { sharing, hybridClock } = this.#retained
+    if (
+      sharing?.view !== undefined &&
+      write.isRepeat !== true &&
+      hybridClock.ageMs(write.stamp.time) > OLD_MS
+    )
+      return this.add(write, [session])
     const doubt = this.#doubts.size > 0 ? this.#doubts.get(write.topic) : undefined
     if (doubt === undefined) return
     if (isTombstone(write) || compareStamps(write.stamp, doubt.message.stamp) > 0)
@@ -78,19 +87,34 @@ export class DoubtedWrites {
       this.#timer ??= this.#services.clock.schedule(CHECK_INTERVAL_MS, () => this.#check())
   }
 
-  /** Until anti-entropy has finished, the topic's message may still arrive. */
+  /** Until anti-entropy has finished, the topic's message may still arrive. A reader waits only for the difference between clocks. */
   #check(): void {
     const { clock, forwarder } = this.#services
-    const agreedAtMs = clock.now() - (this.#retained.sharing?.agreedAgoMs ?? Infinity)
-    const due = [...this.#doubts.values()].filter(({ sinceMs }) => sinceMs < agreedAtMs)
+    const { sharing } = this.#retained
+    const waitMs = sharing?.view === undefined ? (sharing?.agreedAgoMs ?? Infinity) : CHECK_INTERVAL_MS
+    const due = [...this.#doubts.values()].filter(({ sinceMs }) => sinceMs < clock.now() - waitMs)
     const end = (offline: readonly unknown[]): void => {
       if (offline.length > 0) return
-      for (const doubt of due) this.#resolve(doubt)
+      for (const doubt of due)
+        if (sharing?.view === undefined) this.#resolve(doubt)
+        else void this.#askSource(doubt)
       this.#timer = undefined
       this.#schedule()
     }
     if (due.length === 0) end([])
     else forwarder.whenFlushed(end)
+  }
+
+  async #askSource(doubt: Doubt): Promise<void> {
+    const { topic, stamp } = doubt.message
+    const found = await this.#retained.sharing?.findElsewhere(topic)
+    if (this.#doubts.get(topic) !== doubt) return
+    this.#doubts.delete(topic)
+    if (found === undefined || compareStamps(found.stamp, stamp) <= 0) return
+    // The flush does not cover the forward of a later write.
+    const isFlushed =
+      this.#retained.hybridClock.ageMs(found.stamp.time) > this.#services.clock.now() - doubt.sinceMs
+    if (isFlushed) this.#onReplaced(found, doubt.sessions)
   }
 
   #resolve(doubt: Doubt): void {

@@ -63,7 +63,9 @@ export class RetainedRepeats implements RepeatPort {
     this.#stored = new StoredWrites(retained, services.timeline, services.clock)
     this.#doubted = new DoubtedWrites(retained, services, (write, sessions) => {
       this.#stored.noteFound(write)
-      for (const session of sessions) this.#repeat(session, write.topic)
+      for (const session of sessions)
+        if (hasTails(session)) this.#repeatWhenCaughtUp(session, write.topic)
+        else this.#repeat(session, write.topic)
     })
     this.#awaited = retained.newTopicSet()
     this.#startTime = timeOfWallMs(services.clock.wallNow())

@@ -3,6 +3,7 @@ import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { Publication } from '../../../core/publication.ts'
 import {
   compareStamps,
+  isAbsent,
   isErasure,
   isTombstone,
   tombstoneOf,
@@ -123,7 +124,7 @@ export class StoredWrites {
       done(whole !== undefined && !isExpired && this.isCurrent(whole as RetainedEntry) ? whole : undefined)
     }
     if (isTombstone(entry)) take(entry.isExpiry === true || isErasure(entry) ? undefined : tombstoneOf(entry))
-    else if (entry === this.#ahead.get(entry.topic)?.write) take(entry)
+    else if (entry === this.#ahead.get(entry.topic)?.write && !isAbsent(entry)) take(entry)
     else if (sharing === undefined || entry.storedBytes !== undefined) retained.complete(entry.topic, take)
     else sharing.complete(entry, take)
   }
