@@ -295,6 +295,36 @@ describe('A subscriber’s last retained write', () => {
       assert.deepEqual(await received(), ['stored', 'older', ''])
     })
 
+    describe('while no holder of its payload is reachable', () => {
+      let stored: RetainedEntry
+
+      beforeEach(async () => {
+        stored = entryOf('large', 1, harness.broker.retained.hybridClock.next())
+        harness.broker.retained.apply(withoutPayload(stored))
+        deliverWrite('older', -10_000_000)
+        await harness.clock.advance(30_000)
+      })
+
+      it('is repeated once the payload is available', async () => {
+        harness.broker.retained.hold('status', stored.stamp, stored.payload)
+        await harness.clock.advance(30_000)
+        assert.deepEqual(await received(), ['older', 'large'])
+      })
+
+      it('is not repeated after a newer write', async () => {
+        await write('newer', 1)
+        await harness.clock.advance(30_000)
+        assert.deepEqual(await received(), ['older', 'newer'])
+      })
+
+      it('is given up in the end, because the payload may be lost', async () => {
+        await harness.clock.advance(600_000)
+        const reads = mock.method(harness.broker.retained, 'complete')
+        await harness.clock.advance(60_000)
+        assert.equal(reads.mock.callCount(), 0)
+      })
+    })
+
     it('is not repeated when it is stored after its forward was delivered but rejected as too far ahead', async () => {
       const { retained, sessions } = harness.broker
       Object.assign(harness.forwarder, { whenFlushed: (onProgress: (offline: []) => void) => onProgress([]) })

@@ -27,6 +27,9 @@ const FLUSH_DELAY_MS = 1000
 /** Per session. A repeat on a topic that has been evicted is sent even if it is needless. */
 const SENT_TOPICS_MAX = 1024
 const UNSTORED_TOPICS_MAX = 16_384
+/** For a repeat whose large payload is unreachable. The attempts are limited, because the payload may be permanently lost. */
+const RETRY_DELAY_MS = 5000
+const RETRIES_MAX = 120
 
 type RepeatServices = Pick<MqttServices, 'clock' | 'timeline' | 'index' | 'forwarder' | 'stats'>
 
@@ -47,12 +50,13 @@ export class RetainedRepeats implements RepeatPort {
   readonly #due = new Map<string, Map<Recipient, boolean>>()
   /** The topics whose stored write has arrived in a batch or through anti-entropy, and whose forward may still follow. */
   readonly #awaited: TopicSet
-  /** The repeats of awaited topics that are due if no forward comes. */
+  /** The repeats that are due if no forward of an awaited topic comes, or that wait for a payload to become reachable. */
   readonly #postponed = new Map<string, Set<Recipient>>()
   /** By topic, the last delivered write if this member has not stored it, as when it leaves that to anti-entropy (PROTOCOL 10.2). */
   readonly #unstored = new Map<string, { readonly stamp: RetainedStamp; readonly deliveredAtMs: number }>()
   /** Set from the scheduling of a flush round until the members have responded. */
   #flush: Timer | undefined
+  readonly #retryTimers = new Set<Timer>()
   /** The start of this process, as a hybrid timestamp. */
   readonly #startTime: number
   #isStopped = false
@@ -74,6 +78,7 @@ export class RetainedRepeats implements RepeatPort {
   stop(): void {
     this.#isStopped = true
     this.#flush?.cancel()
+    for (const timer of this.#retryTimers) timer.cancel()
     this.#doubted.stop()
   }
 
@@ -214,15 +219,36 @@ export class RetainedRepeats implements RepeatPort {
   }
 
   /** Deferred, so that one repeat follows all older writes of an event loop turn. */
-  #repeat(session: Recipient, topic: string, hasHadIt = false): void {
+  #repeat(session: Recipient, topic: string, hasHadIt = false, retries = 0): void {
     const { clock } = this.#services
     if (!hasHadIt && this.#awaited.has(topic)) return this.#postpone(session, topic)
     const due = this.#due.get(topic)
     if (due !== undefined) return void due.set(session, hasHadIt || due.get(session) === true)
     this.#due.set(topic, new Map([[session, hasHadIt]]))
     clock.defer(() => {
-      if (!this.#isStopped) this.#stored.read(topic, write => this.#deliver(topic, write && repeatOf(write)))
+      if (this.#isStopped) return
+      this.#stored.read(topic, (write, isUnreachable) => {
+        if (isUnreachable === true && retries < RETRIES_MAX) this.#retryLater(topic, retries + 1)
+        else this.#deliver(topic, write && repeatOf(write))
+      })
     })
+  }
+
+  #retryLater(topic: string, retries: number): void {
+    for (const session of this.#due.get(topic)?.keys() ?? []) this.#postpone(session, topic)
+    this.#due.delete(topic)
+    if (this.#isStopped) return
+    const timer = this.#services.clock.schedule(RETRY_DELAY_MS, () => {
+      this.#retryTimers.delete(timer)
+      this.#repeatPostponed(topic, retries)
+    })
+    this.#retryTimers.add(timer)
+  }
+
+  #repeatPostponed(topic: string, retries = 0): void {
+    const postponed = this.#postponed.get(topic)
+    this.#postponed.delete(topic)
+    for (const session of postponed ?? []) this.#repeat(session, topic, false, retries)
   }
 
   #deliver(topic: string, write: Publication | undefined): void {
@@ -275,11 +301,9 @@ export class RetainedRepeats implements RepeatPort {
       if (write !== undefined && this.#retained.hybridClock.ageMs(write.stamp.time) < ageMsMin)
         this.#scheduleFlush()
       else if (!hasOfflineNodes || write?.qos === 0) {
-        const postponed = this.#postponed.get(topic)
         this.#awaited.delete(topic)
-        this.#postponed.delete(topic)
         this.#unstored.delete(topic)
-        for (const session of postponed ?? []) this.#repeat(session, topic)
+        this.#repeatPostponed(topic)
       }
     }
   }

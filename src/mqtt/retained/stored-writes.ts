@@ -20,6 +20,9 @@ const AHEAD_MS = 10_000
 /** After an outage, the nodes with older writes in their outboxes return at different times. */
 const KEEP_MS = 60_000
 
+/** `isUnreachable` is true if there is a write to deliver, but no member has supplied its payload. */
+type ReadDone = (write: Publication | undefined, isUnreachable?: boolean) => void
+
 /** Finds a topic's stored write, a message or a deletion, whether this member has its own index or shares one (PROTOCOL 10.11). */
 export class StoredWrites {
   readonly #retained: RetainedMessages
@@ -103,7 +106,7 @@ export class StoredWrites {
   }
 
   /** Calls `done`, possibly synchronously, with the write and its payload, or with undefined if there is none to deliver. */
-  read(topic: string, done: (write: Publication | undefined) => void): void {
+  read(topic: string, done: ReadDone): void {
     const latest = this.latestOf(topic)
     const isKnown = latest !== undefined && this.isCurrent(latest)
     const query = isKnown ? undefined : this.#retained.sharing?.findElsewhere(topic)
@@ -111,7 +114,7 @@ export class StoredWrites {
     else void query.then(found => this.#complete(found, done))
   }
 
-  #complete(entry: RetainedEntry | undefined, done: (write: Publication | undefined) => void): void {
+  #complete(entry: RetainedEntry | undefined, done: ReadDone): void {
     const retained = this.#retained
     const { sharing } = retained
     // A stamp from a wrong clock is about to be corrected.
@@ -120,8 +123,9 @@ export class StoredWrites {
       // `complete` finds nothing if a deletion has been stored during the read.
       const isReplaced = compareStamps((this.latestOf(entry.topic) ?? entry).stamp, entry.stamp) > 0
       if (whole === undefined && isReplaced) return this.read(entry.topic, done)
-      const isExpired = (whole?.expiresAtMs ?? Infinity) <= this.#timeline.now()
-      done(whole !== undefined && !isExpired && this.isCurrent(whole as RetainedEntry) ? whole : undefined)
+      const isExpired = ((whole ?? entry).expiresAtMs ?? Infinity) <= this.#timeline.now()
+      if (whole === undefined) return done(undefined, isAbsent(entry) && !isExpired)
+      done(!isExpired && this.isCurrent(whole as RetainedEntry) ? whole : undefined)
     }
     if (isTombstone(entry)) take(entry.isExpiry === true || isErasure(entry) ? undefined : tombstoneOf(entry))
     else if (entry === this.#ahead.get(entry.topic)?.write && !isAbsent(entry)) take(entry)
