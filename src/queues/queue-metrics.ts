@@ -2,7 +2,7 @@ import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type { QueueCounters, QueueStatus } from '../../core/ports/queues.ts'
 import { metricBuilders } from '../../core/metric-builders.ts'
 
-const { counter, gauge } = metricBuilders('queue_')
+const { counters, gauge } = metricBuilders('queue_')
 
 /**
  * Durable queue metrics. The gauges cover the partitions that are open on this node; the counters also include those that were open here
@@ -40,23 +40,19 @@ export function queueMetrics(
       'Consumers, on any node, of the durable queues on this node; excludes stream readers.',
       () => consumerCount(here()),
     ),
-    counter('done', 'Durable queue messages acknowledged by a consumer.', () => totals().done),
-    counter(
-      'refused',
-      'Negative acknowledgements by consumers, and acknowledgement timeouts.',
-      () => totals().refused,
-    ),
-    counter(
-      'expired',
-      'Messages of durable queues discarded because of maxAgeMs or their Message Expiry Interval.',
-      () => totals().expired,
-    ),
-    counter('dead_letters', 'Messages that became dead letters.', () => totals().deadLetters),
-    counter(
-      'dropped',
-      'Durable queue messages dropped for lack of space, or rejected without a dead-letter queue.',
-      () => totals().dropped,
-    ),
+    ...counters(totals, {
+      done: ['done', 'Durable queue messages acknowledged by a consumer.'],
+      refused: ['refused', 'Negative acknowledgements by consumers, and acknowledgement timeouts.'],
+      expired: [
+        'expired',
+        'Messages of durable queues discarded because of maxAgeMs or their Message Expiry Interval.',
+      ],
+      deadLetters: ['dead_letters', 'Messages that became dead letters.'],
+      dropped: [
+        'dropped',
+        'Durable queue messages dropped for lack of space, or rejected without a dead-letter queue.',
+      ],
+    }),
   ]
 }
 

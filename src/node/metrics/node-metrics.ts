@@ -304,12 +304,11 @@ export function nodeMetrics(broker: CoreParts, unlinkedCount: () => number): Met
       "Bytes of the tables of other nodes' exact filters.",
       () => remoteIndex.tableBytes,
     ),
-    counter(
-      'gossip_repairs',
-      "Times a peer's interest was pulled because changes were lost, checksums differed or the peer rebuilt its Bloom filter.",
-      () => interest.stats.repairs,
-    ),
     ...counters(() => interest.stats, {
+      repairs: [
+        'gossip_repairs',
+        "Times a peer's interest was pulled because changes were lost, checksums differed or the peer rebuilt its Bloom filter.",
+      ],
       rejected: ['gossip_rejected', 'Interest messages rejected as malformed or inconsistent.'],
       ignored: ['gossip_ignored', 'Interest messages of nodes that are not members.'],
     }),
