@@ -1,4 +1,5 @@
 import type { CoordinationEvent } from '../../core/ports/coordination-store.ts'
+import { partitionPoint } from './partition-point.ts'
 
 /** A watch event. A put carries the `isVolatile` flag of its operation. */
 export type StateEvent = CoordinationEvent & { readonly isVolatile?: boolean }
@@ -44,14 +45,8 @@ export class EventHistory {
   }
 
   #indexAfter(revision: number): number {
-    let low = this.#first
-    let high = this.#transactions.length
-    while (low < high) {
-      const middle = (low + high) >> 1
-      if ((this.#transactions[middle] as RevisionEvents).revision <= revision) low = middle + 1
-      else high = middle
-    }
-    return low
+    const all = this.#transactions
+    return partitionPoint(this.#first, all.length, at => (all[at] as RevisionEvents).revision <= revision)
   }
 
   #compactOldest(): void {

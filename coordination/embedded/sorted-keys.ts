@@ -1,4 +1,5 @@
 import { compareUtf8 } from '../../core/key-ranges.ts'
+import { partitionPoint } from './partition-point.ts'
 
 const BLOCK_KEYS_MAX = 128
 const SURROGATE = /[\ud800-\udfff]/
@@ -55,25 +56,10 @@ export class SortedKeys {
   /** Index of the first block whose last key is not before `key`; the last block when all are before. */
   #blockOf(key: string): number {
     const blocks = this.#blocks
-    let low = 0
-    let high = blocks.length - 1
-    while (low < high) {
-      const middle = (low + high) >> 1
-      const block = blocks[middle] as string[]
-      if ((block[block.length - 1] as string) < key) low = middle + 1
-      else high = middle
-    }
-    return low
+    return partitionPoint(0, blocks.length - 1, at => (blocks[at]?.at(-1) as string) < key)
   }
 }
 
 function lowerBound(block: readonly string[], key: string): number {
-  let low = 0
-  let high = block.length
-  while (low < high) {
-    const middle = (low + high) >> 1
-    if ((block[middle] as string) < key) low = middle + 1
-    else high = middle
-  }
-  return low
+  return partitionPoint(0, block.length, index => (block[index] as string) < key)
 }
