@@ -2,6 +2,7 @@
 import { Backoff } from '../../core/backoff.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import { type Directory, type DirectoryChange, type DirectoryHead } from '../../core/ports/directory.ts'
+import { oneAtATime } from '../../core/promises.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 import { encodeRecord } from '../records/json-record.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'
@@ -23,7 +24,7 @@ export class ClusterDirectory implements Directory {
   readonly cache: DirectoryCache
   readonly follower: DirectoryFollower
   readonly #context: DirectoryContext
-  #lastWrite: Promise<unknown> = Promise.resolve()
+  readonly #writeInTurn = oneAtATime(this.#write.bind(this))
 
   constructor(context: DirectoryContext, cache: DirectoryCache) {
     this.#context = context
@@ -32,10 +33,7 @@ export class ClusterDirectory implements Directory {
   }
 
   write(plan: () => readonly DirectoryChange[]): Promise<DirectoryHead | undefined> {
-    const deadlineMs = this.#context.clock.now() + WRITE_TIMEOUT_MS
-    const write = this.#lastWrite.then(() => this.#write(plan, deadlineMs))
-    this.#lastWrite = write.catch(() => undefined)
-    return write
+    return this.#writeInTurn(plan, this.#context.clock.now() + WRITE_TIMEOUT_MS)
   }
 
   async receive(head: DirectoryHead): Promise<void> {

@@ -2,6 +2,7 @@
 import { limits } from '../../core/limits.ts'
 import type { ModeRefusal, SubscriptionMode, SwitchCheck } from '../../core/ports/subscription-mode.ts'
 import type { ModeEstimateView, ModeLoadView } from '../schemas/admin/mode.ts'
+import { tenths } from '../observability/stats-range.ts'
 
 interface Evidence extends SwitchCheck {
   readonly mode: SubscriptionMode
@@ -26,12 +27,12 @@ export function estimateSwitch(evidence: Evidence): SwitchEstimate {
     limit: quota.bytes === null ? null : Math.floor(quota.bytes * limits.etcdQuotaShareMax),
   }
   const writesPerSecond = {
-    estimate: rounded(load.writesPerSecond),
+    estimate: tenths(load.writesPerSecond),
     limit: limits.etcdModeWritesPerSecondMax,
   }
   const watchEventsPerSecond = {
     // Every other member sees each log value twice: when it is written, and when a snapshot deletes it.
-    estimate: rounded(2 * load.logWritesPerSecond * Math.max(0, members - 1)),
+    estimate: tenths(2 * load.logWritesPerSecond * Math.max(0, members - 1)),
     limit: limits.etcdModeWatchEventsPerSecondMax,
   }
   const figures = { sizeBytes, writesPerSecond, watchEventsPerSecond }
@@ -51,10 +52,6 @@ export function estimateSwitch(evidence: Evidence): SwitchEstimate {
 
 function sizeRefusal({ estimate, limit }: ModeEstimateView['sizeBytes']): ModeRefusal | undefined {
   if (limit === null || estimate <= limit) return undefined
-  const detail = `etcd would grow to about ${rounded(estimate / 2 ** 20)} MiB, and the limit is ${rounded(limit / 2 ** 20)} MiB`
+  const detail = `etcd would grow to about ${tenths(estimate / 2 ** 20)} MiB, and the limit is ${tenths(limit / 2 ** 20)} MiB`
   return { isAccepted: false, refusal: 'quota', detail }
-}
-
-function rounded(rate: number): number {
-  return Math.round(10 * rate) / 10
 }

@@ -1,6 +1,7 @@
 import type { BasePorts } from '../../core/ports/base-ports.ts'
 import { within } from '../../core/promises.ts'
 import { Backoff } from '../../core/backoff.ts'
+import { batches } from '../../core/collections/batches.ts'
 import { errorMessage } from '../../core/errors.ts'
 import { limits } from '../../core/limits.ts'
 import { signatureHeaders, signingKey } from './signature.ts'
@@ -158,15 +159,13 @@ export class WebhookTarget {
   #takeBatch(): readonly Entry[] {
     const { bytes: lowered, untilMs } = this.#loweredLimit
     const bytesMax = this.#ports.clock.now() < untilMs ? lowered : limits.webhookBatchBytesMax
-    let count = 0
-    let bytes = 0
-    for (const { event } of this.#queue) {
-      if (count > 0 && (count >= limits.webhookBatchEventsMax || bytes + event.bytes > bytesMax)) break
-      count++
-      bytes += event.bytes
-    }
-    this.#queuedBytes -= bytes
-    const batch = this.#queue.splice(0, count)
+    const [batch = []] = batches(
+      this.#queue,
+      limits.webhookBatchEventsMax,
+      bytesMax,
+      ({ event }) => event.bytes,
+    )
+    for (const { event } of this.#queue.splice(0, batch.length)) this.#queuedBytes -= event.bytes
     if (this.#overflow > 0) this.#enqueue(this.#report({ count: this.#overflow, isEstimate: false }))
     this.#overflow = 0
     return batch

@@ -3,6 +3,7 @@ import { readdir, readFile, stat, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ALL_KEYS } from '../../../core/key-ranges.ts'
 import { ignoreMissing } from '../../../core/errors.ts'
+import { oneAtATime } from '../../../core/promises.ts'
 import { Table } from '../salvage/level-table.ts'
 import type { SalvagingLevel } from '../salvage/salvaging-level.ts'
 import { overlapping, type CompactableStore, type Slice, type TableInfo } from './space-reclaimer.ts'
@@ -14,7 +15,9 @@ const TABLE_LINE = /^ (\d+):(\d+)\['(.*)' @ \d+ : \d \.\. '(.*)' @ \d+ : \d\]$/g
 const MARKER_SUFFIX = '\0compaction'
 
 /** A manual compaction occupies a libuv thread, which writes need too, so the stores of a process take turns. */
-let lastCompaction: Promise<unknown> = Promise.resolve()
+const compactRange = oneAtATime((files: SalvagingLevel, from: string, to: string) =>
+  files.database.compactRange(from, to),
+)
 
 export class LevelCompaction implements CompactableStore {
   readonly #dir: string
@@ -55,7 +58,7 @@ export class LevelCompaction implements CompactableStore {
   }
 
   flushLog(): Promise<void> {
-    return this.#compactRange('\0', '\0')
+    return compactRange(this.#files, '\0', '\0')
   }
 
   async compact(slice: Slice): Promise<void> {
@@ -67,13 +70,7 @@ export class LevelCompaction implements CompactableStore {
     }
     // LevelDB rewrites a table of its deepest level only if a newer entry falls into that table's range.
     await this.#writeMarkers(slice.tables.map(({ smallest }) => smallest.toString() + MARKER_SUFFIX))
-    await this.#compactRange(slice.from.toString(), slice.to.toString() + MARKER_SUFFIX)
-  }
-
-  #compactRange(from: string, to: string): Promise<void> {
-    const compaction = lastCompaction.then(() => this.#files.database.compactRange(from, to))
-    lastCompaction = compaction.catch(() => undefined)
-    return compaction
+    await compactRange(this.#files, slice.from.toString(), slice.to.toString() + MARKER_SUFFIX)
   }
 }
 
