@@ -29,7 +29,7 @@ export class ChannelStream {
   #listener: ChannelStreamListener
   #closed: string | undefined
 
-  constructor(carrier: ChannelCarrier, listener: ChannelStreamListener) {
+  constructor(carrier: ChannelCarrier, listener = nullListener) {
     this.#carrier = carrier
     this.#listener = listener
     this.#reader = new FrameReader(frame => this.#listener.onFrame(frame))

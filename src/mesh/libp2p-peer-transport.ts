@@ -11,7 +11,7 @@ import type {
 } from '../../core/ports/peer-transport.ts'
 import { steppedTimeout } from '../../core/stepped-timeout.ts'
 import { streamCarrier } from './channel-carrier.ts'
-import { ChannelStream, nullListener } from './channel-stream.ts'
+import { ChannelStream } from './channel-stream.ts'
 import { channelProtocol, decodeHello, optionalChannel, peerChannels } from './hello-codec.ts'
 import type { MeshHost } from './mesh-host.ts'
 import { MeshStats } from '../../core/mesh-stats.ts'
@@ -87,7 +87,7 @@ export class Libp2pPeerTransport implements PeerTransport {
     host.onConnection((peerId, isInbound) => transport.#onConnection(peerId, isInbound))
     for (const channel of [...peerChannels, optionalChannel]) {
       await host.handle(channelProtocol(channel), (stream, peerId) =>
-        transport.#onStream(channel, new ChannelStream(streamCarrier(stream), nullListener), peerId),
+        transport.#onStream(channel, new ChannelStream(streamCarrier(stream)), peerId),
       )
     }
     siblings?.onStream((channel, stream, peerId) => transport.#onStream(channel, stream, peerId))

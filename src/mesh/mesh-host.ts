@@ -11,7 +11,7 @@ import { limits } from '../../core/limits.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { PeerAddress, PeerChannel } from '../../core/ports/peer-transport.ts'
 import { streamCarrier } from './channel-carrier.ts'
-import { ChannelStream, nullListener } from './channel-stream.ts'
+import { ChannelStream } from './channel-stream.ts'
 import { channelProtocol, peerChannels } from './hello-codec.ts'
 import { MemberGater, splitPeerId } from './member-gater.ts'
 import type { PeerRoute } from './peer-route.ts'
@@ -136,16 +136,13 @@ export class MeshHost<Pubsub = unknown> implements PeerRoute {
     const streams = await Promise.all(
       peerChannels.map(channel => connection.newStream(channelProtocol(channel), { signal })),
     )
-    return streams.map(stream => new ChannelStream(streamCarrier(stream), nullListener))
+    return streams.map(stream => new ChannelStream(streamCarrier(stream)))
   }
 
   async openChannel(peer: PeerAddress, channel: PeerChannel): Promise<ChannelStream> {
     const [connection] = this.#libp2p.getConnections(peerIdFromString(peer.peerId))
     if (connection === undefined) throw new Error('the connection is closed')
-    return new ChannelStream(
-      streamCarrier(await connection.newStream(channelProtocol(channel))),
-      nullListener,
-    )
+    return new ChannelStream(streamCarrier(await connection.newStream(channelProtocol(channel))))
   }
 
   isConnected(peerId: string): boolean {

@@ -123,15 +123,7 @@ export class PeerConnector {
 
   #open(): void {
     this.#retry?.cancel()
-    this.#context.stats.dials++
-    const attempt: Attempt = {
-      controller: new AbortController(),
-      timeout: steppedTimeout(this.#context.clock, this.#timeoutMs, () => {
-        this.#dialTimeouts++
-        this.#fail(attempt, 'the handshake timed out')
-      }),
-    }
-    this.#attempt = attempt
+    const attempt = this.#beginAttempt(this.#timeoutMs, () => this.#fail(attempt, 'the handshake timed out'))
     this.#openStreams(attempt).catch((error: unknown) => this.#fail(attempt, errorMessage(error)))
   }
 
@@ -239,6 +231,15 @@ export class PeerConnector {
     this.#retryLater(reason)
   }
 
+  #beginAttempt(timeoutMs: number, onTimeout: () => void): Attempt {
+    this.#context.stats.dials++
+    const timeout = steppedTimeout(this.#context.clock, timeoutMs, () => {
+      this.#dialTimeouts++
+      onTimeout()
+    })
+    return (this.#attempt = { controller: new AbortController(), timeout })
+  }
+
   #endAttempt(): void {
     this.#attempt?.timeout.cancel()
     this.#attempt?.controller.abort()
@@ -265,15 +266,7 @@ export class PeerConnector {
       if (this.link !== undefined) return
       this.#awaitDial()
       if (route.isConnected(this.peer.peerId) || this.#attempt !== undefined) return
-      const attempt: Attempt = {
-        controller: new AbortController(),
-        timeout: steppedTimeout(clock, HANDSHAKE_TIMEOUT_MS_MAX, () => {
-          this.#dialTimeouts++
-          this.#endAttempt()
-        }),
-      }
-      this.#attempt = attempt
-      stats.dials++
+      const attempt = this.#beginAttempt(HANDSHAKE_TIMEOUT_MS_MAX, () => this.#endAttempt())
       // Connecting is enough: the peer is notified of the new connection (see `connected`) and then opens the link.
       const done = (): void => {
         if (this.#attempt === attempt) this.#endAttempt()
