@@ -1,15 +1,11 @@
-import { access } from 'node:fs/promises'
-import { join } from 'node:path'
 import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import { RestartNotice } from '../../../coordination/replication/restart-notice.ts'
 import { systemErrorCode } from '../../../core/errors.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import type { BasePorts } from '../../../core/ports/base-ports.ts'
 import type { NodeConfig } from '../../config/schema.ts'
-import { lastJoinedName } from '../data-dir.ts'
-import { PROCESS_ID } from './early-restart-notice.ts'
+import { noticeOwner, PROCESS_ID } from './early-restart-notice.ts'
 import { connectEtcd } from './open-coordination.ts'
-import { isTrialDirectory } from './trial.ts'
 
 /**
  * Counts a start that failed before the node could write its own restart notice, as when its store cannot be opened. The notice of
@@ -41,14 +37,10 @@ async function changeNotice(
   ports: BasePorts,
   change: (notice: RestartNotice, nodeId: NodeId) => Promise<void>,
 ): Promise<void> {
-  const { node, coordination, sessions } = config
-  if (coordination.store !== 'etcd' || sessions.replicationFactor === 1) return
+  const { node, sessions } = config
   try {
-    // The configured etcd might be that of production, where the same node id is in use.
-    if (await isTrialDirectory(node.dataDir)) return
-    // A node without a store has no notice.
-    await access(join(node.dataDir, 'store'))
-    const nodeId = await lastJoinedName(node.dataDir, node.id)
+    const nodeId = await noticeOwner(config)
+    if (nodeId === undefined) return
     const etcd = await connectEtcd(config, ports)
     const context = { ...ports, store: etcd.coordinationStore, keys: coordinationKeys(node.cluster) }
     await change(new RestartNotice(context, sessions.restartGraceMs, PROCESS_ID), nodeId)
