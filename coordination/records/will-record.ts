@@ -10,6 +10,8 @@
  * A will over WILL_BYTES_MAX or over its node's total (`WillBudget`) is left out: only the header is stored, so the leader can
  * count the will but cannot publish it. Numbers are big-endian; the 8-byte ones are doubles.
  */
+import { ByteReader, malformed } from '../../core/byte-reader.ts'
+import { ByteWriter } from '../../core/byte-writer.ts'
 import { IN_PROCESS_ID_PREFIX } from '../../core/in-process.ts'
 import type { StoredIdentity, WillRecord } from '../../core/ports/storage/session-journal.ts'
 import type { MessageId } from '../../core/publication.ts'
@@ -60,35 +62,22 @@ export function encodeWill(
     identity && Buffer.from(IN_PROCESS_ID_PREFIX + JSON.stringify([publication.publisher, identity]))
   const hasIdentity = identified !== undefined && identified.length <= IDENTITY_BYTES_MAX && !isLeftOut
   if (hasIdentity) parts[1] = identified
-  const bytes = new Uint8Array(
-    isLeftOut ? HEADER_BYTES : size + (hasIdentity ? identified.length - publisher.length : 0),
-  )
-  const view = new DataView(bytes.buffer)
-  view.setUint8(0, VERSION)
-  view.setUint8(
-    1,
+  const flags =
     publication.qos |
-      (publication.retain ? RETAIN : 0) |
-      (publication.properties === undefined ? 0 : PROPERTIES) |
-      (messageExpirySeconds === undefined ? 0 : EXPIRES) |
-      (dueAtMs === undefined ? 0 : DUE) |
-      (isLeftOut ? LEFT_OUT : 0) |
-      (hasIdentity ? IDENTITY : 0),
-  )
-  view.setFloat64(2, id.incarnation)
-  view.setFloat64(10, id.number)
-  view.setUint32(DELAY_AT, delaySeconds)
-  view.setUint32(22, messageExpirySeconds ?? 0)
-  view.setFloat64(DUE_AT, dueAtMs ?? 0)
-  if (isLeftOut) return bytes
-  let at = HEADER_BYTES
-  for (const part of parts) {
-    view.setUint16(at, part.length)
-    bytes.set(part, at + 2)
-    at += 2 + part.length
+    (publication.retain ? RETAIN : 0) |
+    (publication.properties === undefined ? 0 : PROPERTIES) |
+    (messageExpirySeconds === undefined ? 0 : EXPIRES) |
+    (dueAtMs === undefined ? 0 : DUE) |
+    (isLeftOut ? LEFT_OUT : 0) |
+    (hasIdentity ? IDENTITY : 0)
+  const writer = new ByteWriter().uint8(VERSION).uint8(flags).double(id.incarnation).double(id.number)
+  writer.uint32(delaySeconds).uint32(messageExpirySeconds ?? 0)
+  writer.double(dueAtMs ?? 0)
+  if (!isLeftOut) {
+    for (const part of parts) writer.uint16(part.length).raw(part)
+    writer.raw(publication.payload)
   }
-  bytes.set(publication.payload, at)
-  return bytes
+  return writer.bytes().slice() // a view would keep the writer's pooled buffer alive
 }
 
 /** True if a value written by `encodeWill` contains only the header. */
@@ -120,29 +109,26 @@ export function markedAtMs(bytes: Uint8Array): number | undefined {
 
 /** Returns undefined if malformed or of another version. Payload and properties are views into `bytes`. */
 export function decodeWill(bytes: Uint8Array): StoredWill | undefined {
-  if (bytes.length < HEADER_BYTES || bytes[0] !== VERSION) return undefined
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
-  const flags = view.getUint8(1)
-  const qos = qosOf(flags)
-  if (qos === undefined) return undefined
-  const id = { incarnation: view.getFloat64(2), number: view.getFloat64(10) }
-  if (!isPositive(id.incarnation) || !isPositive(id.number)) return undefined
-  const dueAtMs = (flags & DUE) === 0 ? undefined : view.getFloat64(DUE_AT)
-  if ((flags & LEFT_OUT) !== 0) return { will: undefined, id, dueAtMs }
-  const parts: Uint8Array[] = []
-  let at = HEADER_BYTES
-  for (let i = 0; i < 3; i++) {
-    if (at + 2 > bytes.length) return undefined
-    const end = at + 2 + view.getUint16(at)
-    if (end > bytes.length) return undefined
-    parts.push(bytes.subarray(at + 2, end))
-    at = end
+  return new ByteReader(bytes).readAll(readWill)
+}
+
+function readWill(reader: ByteReader): StoredWill | undefined {
+  if (reader.uint8() !== VERSION) return undefined
+  const flags = reader.uint8()
+  const qos = (flags & 3) === 3 ? malformed() : ((flags & 3) as QoS)
+  const id = { incarnation: reader.integer(1), number: reader.integer(1) }
+  const [delaySeconds, expirySeconds, dueMs] = [reader.uint32(), reader.uint32(), reader.double()]
+  const dueAtMs = (flags & DUE) === 0 ? undefined : dueMs
+  if ((flags & LEFT_OUT) !== 0) {
+    reader.rest()
+    return { will: undefined, id, dueAtMs }
   }
-  const [topic, publisher, properties] = parts as [Uint8Array, Uint8Array, Uint8Array]
+  const readPart = (): Uint8Array => reader.raw(reader.uint16())
+  const [topic, publisher, properties] = [readPart(), readPart(), readPart()]
   const text = new TextDecoder('utf-8', { ignoreBOM: true })
   const publication = {
     topic: text.decode(topic),
-    payload: bytes.subarray(at),
+    payload: reader.rest(),
     qos,
     retain: (flags & RETAIN) !== 0,
     properties: (flags & PROPERTIES) === 0 ? undefined : properties,
@@ -150,8 +136,8 @@ export function decodeWill(bytes: Uint8Array): StoredWill | undefined {
     publisher: text.decode(publisher),
     id,
   }
-  const messageExpirySeconds = (flags & EXPIRES) === 0 ? undefined : view.getUint32(22)
-  const will = { publication, messageExpirySeconds, delaySeconds: view.getUint32(DELAY_AT) }
+  const messageExpirySeconds = (flags & EXPIRES) === 0 ? undefined : expirySeconds
+  const will = { publication, messageExpirySeconds, delaySeconds }
   const identified = (flags & IDENTITY) === 0 ? will : withIdentity(will)
   return identified && { will: identified, id, dueAtMs }
 }
@@ -167,13 +153,4 @@ function withIdentity(will: WillRecord): WillRecord | undefined {
   } catch {
     return undefined
   }
-}
-
-function qosOf(flags: number): QoS | undefined {
-  const qos = flags & 3
-  return qos === 3 ? undefined : (qos as QoS)
-}
-
-function isPositive(value: number): boolean {
-  return Number.isSafeInteger(value) && value > 0
 }

@@ -4,6 +4,7 @@
  * One encoded PUBLISH can serve several peers: the sequence and remaining expiry time are at fixed offsets and are stamped
  * before each send. Input is untrusted: every length is checked.
  */
+import { ByteWriter } from '../../core/byte-writer.ts'
 import type { SharedTarget } from '../../core/ports/routing.ts'
 import type { MessageId, Publication, RetainedStamp } from '../../core/publication.ts'
 import type { TraceContext } from '../../core/ports/tracing.ts'
@@ -60,7 +61,6 @@ const CONTEXT_BYTES = TRACE_ID_BYTES + SPAN_ID_BYTES
 const NO_BYTES = new Uint8Array(0)
 const TWO_32 = 2 ** 32
 
-const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 /**
@@ -150,16 +150,7 @@ function encodeTarget(target: SharedTarget, { publisherKey, isBacklog }: Publica
     (isBacklog === true ? BACKLOG_MARK : '') + (among === undefined ? '' : `${AMONG_MARK}${among}`)
   const rest = marks === '' ? key : `${key ?? 0}${marks}`
   const name = rest === undefined ? group : group + KEY_MARK + rest
-  const texts = [encoder.encode(name), encoder.encode(filter)]
-  const bytes = new Uint8Array(texts.reduce((sum, { length }) => sum + 2 + length, 0))
-  let at = 0
-  for (const text of texts) {
-    bytes[at] = text.length >> 8
-    bytes[at + 1] = text.length & 0xff
-    bytes.set(text, at + 2)
-    at += 2 + text.length
-  }
-  return bytes
+  return new ByteWriter().text(name).text(filter).bytes()
 }
 
 /** Writes the per-send fields: the peer's sequence (0 at QoS 0) and the remaining expiry time. */
