@@ -6,6 +6,7 @@
 import type { ClientId, Incarnation, NodeId } from '../../core/ids.ts'
 import { evictOldest } from '../../core/collections/evict-oldest.ts'
 import { limits } from '../../core/limits.ts'
+import { oncePerTurn } from '../../core/once-per-turn.ts'
 import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { RetainedSink } from '../../core/ports/retained.ts'
 import type { BackPressure, PendingForward, HeldPublisher, HoldFilters } from '../../core/ports/routing.ts'
@@ -74,11 +75,14 @@ export class ForwardReceiver {
   readonly #senders = new Map<NodeId, Source>()
   /** The senders with deliveries or refusals that are not reported yet, so that the work per commit does not grow with the cluster. */
   readonly #unanswered = new Map<NodeId, Source>()
-  #isAcceptDue = false
+  /** Schedules one cumulative ACCEPT per peer for the end of the event loop turn. */
+  readonly #scheduleAccept: () => void
 
   constructor(components: ForwarderComponents) {
     this.#components = components
     this.reporter = new BacklogReporter(components)
+    const defer = (task: () => void): void => components.clock.defer(task, 'flush')
+    this.#scheduleAccept = oncePerTurn({ defer }, () => this.sendAccepts())
   }
 
   /** Tells the peer, once per link, the last sequence accepted from its `incarnation` (RESUME), so that it resumes after that one. */
@@ -309,18 +313,6 @@ export class ForwardReceiver {
   onCommitted(upTo: number): void {
     if (this.#unanswered.size === 0) return
     for (const { incoming } of this.#unanswered.values()) incoming.committed(upTo)
-    this.sendAccepts()
-  }
-
-  /** Schedules one cumulative ACCEPT per peer for the end of the event loop turn. */
-  #scheduleAccept(): void {
-    if (this.#isAcceptDue) return
-    this.#isAcceptDue = true
-    this.#components.clock.defer(this.#acceptDue, 'flush')
-  }
-
-  readonly #acceptDue = (): void => {
-    this.#isAcceptDue = false
     this.sendAccepts()
   }
 

@@ -12,6 +12,7 @@
 import { CountingAcceptance } from '../../../core/counting-acceptance.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
+import { oncePerTurn } from '../../../core/once-per-turn.ts'
 import type {
   OrphanSetId,
   QueuedRecord,
@@ -41,13 +42,14 @@ export class OrphanedMessages {
   /** The orphan sets that have messages left and no page in flight. */
   readonly #waiting = new Set<OrphanSet>()
   #isServing = false
-  #isDue = false
+  readonly #turnSoon: () => void
   /** Number of messages still to be redistributed. */
   count = 0
 
   constructor(services: OrphanServices) {
     this.#services = services
     this.#commits = new CommitWaiters(services.journal, services.clock)
+    this.#turnSoon = oncePerTurn(services.clock, () => this.#turn())
   }
 
   /** Deletes an ended session from the journal, except for its orphaned messages, which are queued for redistribution. */
@@ -153,9 +155,7 @@ export class OrphanedMessages {
 
   /** Schedules the next round of redistribution if any messages are waiting. */
   wake(): void {
-    if (this.#isDue || !this.#isServing || this.#waiting.size === 0) return
-    this.#isDue = true
-    this.#services.clock.defer(() => this.#turn())
+    if (this.#isServing && this.#waiting.size > 0) this.#turnSoon()
   }
 
   /** Stops redistributing. Remaining messages, if journaled, stay in the journal for the next incarnation. */
@@ -176,7 +176,6 @@ export class OrphanedMessages {
   }
 
   #turn(): void {
-    this.#isDue = false
     if (!this.#isServing || !this.#services.ownership.mayAcknowledge()) return
     let left: number = limits.orphanedMessagesPerTurnMax
     for (const orphanSet of this.#waiting) {
