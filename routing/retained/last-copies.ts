@@ -7,9 +7,8 @@
 import type { NodeId } from '../../core/ids.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { RetainedReplica } from '../../core/ports/retained.ts'
-import { isAbsent, isTombstone } from '../../core/retained/retained-entry.ts'
+import { compareStamps, isAbsent, isTombstone } from '../../core/retained/retained-entry.ts'
 import type { RetainedVersion } from '../wire/retained-frame-codec.ts'
-import { isSame } from './payload-cache.ts'
 
 interface LastCopiesContext {
   readonly clock: Clock
@@ -57,7 +56,7 @@ export class LastCopies {
     if (this.#unconfirmed.size === 0) return
     for (const { topic, stamp } of versions) {
       const offered = this.#unconfirmed.get(topic)
-      if (offered === undefined || !isSame(offered.stamp, stamp)) continue
+      if (offered === undefined || compareStamps(offered.stamp, stamp) !== 0) continue
       if (this.#context.stayingHoldersOf(topic).includes(from)) this.#unconfirmed.delete(topic)
     }
     if (this.#unconfirmed.size === 0) this.#step()
@@ -93,8 +92,8 @@ export class LastCopies {
     const offers = new Map<NodeId, RetainedVersion[]>()
     for (const [topic, version] of this.#unconfirmed) {
       const entry = this.#context.replica().entryOf(topic)
-      const isStored =
-        entry !== undefined && isSame(entry.stamp, version.stamp) && !isAbsent(entry) && !isTombstone(entry)
+      const isCurrent = entry !== undefined && compareStamps(entry.stamp, version.stamp) === 0
+      const isStored = isCurrent && !isAbsent(entry) && !isTombstone(entry)
       const holders = isStored ? this.#context.stayingHoldersOf(topic) : []
       if (holders.length === 0) this.#unconfirmed.delete(topic)
       for (const nodeId of holders) {

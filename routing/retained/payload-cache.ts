@@ -1,4 +1,5 @@
 import type { RetainedStamp } from '../../core/publication.ts'
+import { compareStamps } from '../../core/retained/retained-entry.ts'
 
 /** Memory per entry, in addition to its topic and payload. */
 const OVERHEAD_BYTES = 300
@@ -21,7 +22,7 @@ export class PayloadCache {
 
   get(topic: string, stamp: RetainedStamp): Uint8Array | undefined {
     const cached = this.#cached.get(topic)
-    if (cached === undefined || !isSame(cached.stamp, stamp)) return undefined
+    if (cached === undefined || compareStamps(cached.stamp, stamp) !== 0) return undefined
     this.#cached.delete(topic)
     this.#cached.set(topic, cached)
     return cached.payload
@@ -50,8 +51,4 @@ export class PayloadCache {
 
 function bytesOf(topic: string, payload: Uint8Array): number {
   return OVERHEAD_BYTES + topic.length + payload.length
-}
-
-export function isSame(a: RetainedStamp, b: RetainedStamp): boolean {
-  return a.time === b.time && a.origin === b.origin
 }

@@ -22,7 +22,7 @@ import type {
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import { compareStamps, isAbsent, isTombstone, payloadBytesOf } from '../../core/retained/retained-entry.ts'
 import { LastCopies } from './last-copies.ts'
-import { isSame, PayloadCache } from './payload-cache.ts'
+import { PayloadCache } from './payload-cache.ts'
 import { RetainedFetches, type FetchDone } from './retained-fetches.ts'
 import {
   encodeRetainedFrame,
@@ -250,7 +250,7 @@ export class RetainedPlacement implements RetainedPayloads {
   /** Returns the topic's entry if its stamp equals `stamp`. */
   #entryAt(topic: string, stamp: RetainedVersion['stamp']): RetainedEntry | undefined {
     const entry = this.#replica.entryOf(topic)
-    return entry !== undefined && isSame(entry.stamp, stamp) ? entry : undefined
+    return entry !== undefined && compareStamps(entry.stamp, stamp) === 0 ? entry : undefined
   }
 
   /** Confirms which offered payloads this node holds, so that the sender can release them, and fetches the ones that it lacks. */
