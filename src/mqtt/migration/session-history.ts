@@ -355,6 +355,11 @@ export class SessionHistory {
   }
 }
 
+export function hasHistory(record: HistoryRecord): boolean {
+  const { tails, watermarks, gaps, watermarkGroup, hadWills, arrivedAfter } = record
+  return (tails ?? watermarks ?? gaps ?? watermarkGroup ?? hadWills ?? arrivedAfter) !== undefined
+}
+
 function recordOf({ watermarks, gaps }: Watermarks): WatermarkRecord {
   const beyond = watermarks?.beyond() ?? []
   return {

@@ -20,7 +20,7 @@ import { topicMatches } from '../../../core/topic.ts'
 import { ClientPublications } from '../connection/client-publications.ts'
 import type { SessionArrival } from '../migration/arrival-state.ts'
 import type { QueueDeliveries, SessionClient } from './session-client.ts'
-import { SessionHistory } from '../migration/session-history.ts'
+import { hasHistory, SessionHistory } from '../migration/session-history.ts'
 import { hasWindowSpace } from './inflight-windows.ts'
 import { SessionRights } from './session-rights.ts'
 import { SessionSubscriptions } from './session-subscriptions.ts'
@@ -281,24 +281,12 @@ export class Session extends SessionDelivery implements LocalDelivery {
 
   /** Initializes a new session from the journal or from a migration. `sent`: the positions already sent, if known. */
   restore(stored: StoredSession, sent?: ReadonlySet<number>): void {
-    const {
-      expiryIntervalSeconds,
-      disconnectedAtMs,
-      departure,
-      tails,
-      watermarks,
-      gaps,
-      watermarkGroup,
-      hadWills,
-      arrivedAfter,
-      unsentFrom,
-    } = stored.session
+    const { expiryIntervalSeconds, disconnectedAtMs, departure, unsentFrom } = stored.session
     this.isJournaled = true
     this.expiryIntervalSeconds = expiryIntervalSeconds
     this.disconnectedAtMs = disconnectedAtMs
     this.departure = departure
-    if ((tails ?? watermarks ?? gaps ?? watermarkGroup ?? hadWills ?? arrivedAfter) !== undefined)
-      this.history.restore(stored.session)
+    if (hasHistory(stored.session)) this.history.restore(stored.session)
     this.will = stored.will
     if (departure?.isWithdrawn !== true) {
       if (stored.subscriptionList === undefined) this.subscriptions.restore(stored.subscriptions)
