@@ -136,13 +136,9 @@ export class SessionReleases {
     const success = Array.from(batch, ([clientId, release]) => this.#guardedDelete(clientId, release))
     const outcome = await this.#context.store.transact({ compare: [], success, failure: [] })
     this.#inFlight = new Map()
-    const entries = [...batch]
-    if (outcome.outcome === 'done') {
-      entries.forEach(([clientId, release], index) =>
-        this.#onAnswer(clientId, release, outcome.result.results[index]),
-      )
-    } else {
-      for (const [clientId, release] of entries) this.#addAgain(clientId, release)
+    for (const [index, [clientId, release]] of [...batch].entries()) {
+      if (outcome.outcome === 'done') this.#onAnswer(clientId, release, outcome.result.results[index])
+      else this.#addAgain(clientId, release)
     }
     return outcome.outcome === 'done'
   }

@@ -106,10 +106,8 @@ export class SeenMessages {
     this.#incarnations.delete(incarnation)
     this.#incarnations.set(incarnation, numbers)
     if (this.#incarnations.size > limits.seenIncarnationsMax) {
-      for (const oldest of this.#incarnations.keys()) {
-        this.#incarnations.delete(oldest)
-        break
-      }
+      const [oldest] = this.#incarnations.keys()
+      this.#incarnations.delete(oldest as Incarnation)
     }
     this.#last = numbers
     this.#lastIncarnation = incarnation

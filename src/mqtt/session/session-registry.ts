@@ -172,20 +172,16 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
    */
   accept(stream: ByteStream, listener?: string): void {
     const { options, stats, ended, connectLimits } = this.#services
-    if (this.#isStopped || this.#connections.size >= options.connectionsMax) {
-      const detail = `${this.#connections.size} connections are open`
-      ended.note(this.#isStopped ? 'leaving' : 'connections-max', { listener, remote: stream.remote, detail })
+    const refuse = (cause: 'leaving' | 'connections-max' | 'quota', detail: string): void => {
+      ended.note(cause, { listener, remote: stream.remote, detail })
       stats.connectsRefused++
       stream.destroy()
-      return
     }
-    if (!connectLimits.open(stream)) {
-      const detail = 'its address has reached limits.addressConnectionsMax'
-      ended.note('quota', { listener, remote: stream.remote, detail })
-      stats.connectsRefused++
-      stream.destroy()
-      return
-    }
+    const { size } = this.#connections
+    if (this.#isStopped || size >= options.connectionsMax)
+      return refuse(this.#isStopped ? 'leaving' : 'connections-max', `${size} connections are open`)
+    if (!connectLimits.open(stream))
+      return refuse('quota', 'its address has reached limits.addressConnectionsMax')
     stats.connectionsAccepted++
     this.#connections.add(new ClientConnection(stream, this.#services, listener))
     this.connectionCountMax = Math.max(this.connectionCountMax, this.#connections.size)
