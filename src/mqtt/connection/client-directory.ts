@@ -16,12 +16,12 @@ import { ANY_PACKET_BYTES } from '../wire/packet-types.ts'
 
 const PROTOCOLS = { 3: '3.1', 4: '3.1.1', 5: '5.0' }
 
-/** The session fields needed to filter a listing. */
+/** The session fields needed to filter a listing or to drain the node. */
 export interface HeldSession {
   readonly clientId: ClientId
   readonly isConnected: boolean
-  /** Set while the session is migrating to another node. */
-  readonly departure?: object | undefined
+  /** Set while the session is migrating to another node. `isHandedOver`: the new owner already serves it. */
+  readonly departure?: { readonly isHandedOver?: true } | undefined
 }
 
 export class ClientDirectory {

@@ -15,35 +15,26 @@ import type { MemberState } from '../../../core/ports/membership.ts'
 import type { DrainAnswer, DrainOptions, DrainStatus } from '../../schemas/admin/node-control.ts'
 import { counted } from '../../../core/plural.ts'
 import type { ClusterOwnership } from '../../../coordination/cluster-ownership.ts'
+import type { ClientDirectory, HeldSession } from '../../mqtt/connection/client-directory.ts'
 import type { AwaitedData } from './awaited-data.ts'
 import { DrainPace } from './drain-pace.ts'
 import type { ReconnectTracker } from './reconnect-tracker.ts'
 import type { BrokerPorts } from '../broker-ports.ts'
 
-interface HeldSession {
-  readonly clientId: ClientId
-  readonly isConnected: boolean
-  /** Set while the session is migrating. `isHandedOver`: the new owner already serves it. */
-  readonly departure?: { readonly isHandedOver?: true } | undefined
-}
-
 /** `request`: by an operator, a shutdown or a failover. `shortage`: by `ShortageHandover`; the process keeps running. */
 export type DrainCause = 'request' | 'shortage'
 
-interface DrainableClients {
-  readonly connectionCount: number
-  readonly sessionCount: number
-  /** True if this node may still gain a session, because a claim is pending or an incoming session is stored but not yet active. */
-  readonly expectsSessions: boolean
-  /** True while a session is migrating away. */
-  readonly hasDepartures: boolean
-  /** Iterates over the sessions. The iterator can be resumed later, and skips sessions that have left. */
-  held(): Iterator<HeldSession, unknown>
-  holds(clientId: ClientId): boolean
-  setDraining(isDraining: boolean, scope?: { keepsInProcess: boolean; keepsSessions: boolean }): void
-  /** Disconnects up to `count` clients and returns their ids. */
-  dismiss(count: number): readonly ClientId[]
-}
+type DrainableClients = Pick<
+  ClientDirectory,
+  | 'connectionCount'
+  | 'sessionCount'
+  | 'expectsSessions'
+  | 'hasDepartures'
+  | 'held'
+  | 'holds'
+  | 'setDraining'
+  | 'dismiss'
+>
 
 /** The cluster membership operations that a drain uses. */
 interface DrainableMember {
@@ -198,7 +189,6 @@ export class Drain {
   /** Ends the drain without accepting clients again, as at shutdown. */
   stop(): void {
     this.#tick?.cancel()
-    this.#tick = undefined
     this.#ports.data.setDraining(false)
     this.#options = undefined
     this.#cause = 'request'

@@ -4,9 +4,7 @@ import { reservedPorts } from '../../config/listen-addresses.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import { systemErrorCode } from '../../../core/errors.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
-import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import type { ReplicaStores } from '../../../core/ports/replication/replica-stores.ts'
-import type { PromotedReplicas, StoreReplication } from '../../../core/ports/replication/store-replication.ts'
 import type { ReplicatedStore } from '../../storage/replication/replicated-store.ts'
 import { LocalStoreReplication } from '../../storage/replication/local-store-replication.ts'
 import type { BrokerOptions } from '../broker-ports.ts'
@@ -27,17 +25,7 @@ const LOCKED_RETRY_MS = 1000
 /** The archive is listed periodically, because an operator deletes its entries. */
 const ARCHIVE_CHECK_MS = 2000
 
-export interface NodeReplication {
-  readonly storeReplication: StoreReplication
-  readonly promotedReplicas: PromotedReplicas
-  readonly metrics: readonly Metric[]
-  /**
-   * Starts replica cleanup. If promotions run in child processes, it also watches the nodes whose replicas are hosted here, to start a
-   * child in advance when one falls silent. Call after this node has joined.
-   */
-  begin(coordinator: Coordinator): void
-  close(): Promise<void>
-}
+export type NodeReplication = Readonly<Awaited<ReturnType<typeof openReplication>>>
 
 /** Sets up the hosting of other nodes' replicas and, if `store` is given, the replication of this node's store. */
 export async function openReplication(
@@ -55,7 +43,7 @@ export async function openReplication(
     readonly store: ReplicatedStore | undefined
   },
   promotionCommand?: readonly string[],
-): Promise<NodeReplication> {
+) {
   const { clock } = ports
   await deleteClones(config)
   const stores = openReplicaStores(config, clock, reclaim)
@@ -104,7 +92,11 @@ export async function openReplication(
     promotedReplicas,
     // Exported even if this node is not replicated itself, because it can still host and promote the replicas of others.
     metrics: hostedReplicaMetrics(replication, promotedReplicas, () => replicasSetAside),
-    begin: coordinator => {
+    /**
+     * Starts replica cleanup. If promotions run in child processes, it also watches the nodes whose replicas are hosted here, to start a
+     * child in advance when one falls silent. Call after this node has joined.
+     */
+    begin: (coordinator: Coordinator): void => {
       const { nodeId, cluster } = options
       const keys = coordinationKeys(cluster)
       unneeded = new ReplicaCleanup({

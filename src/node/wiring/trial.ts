@@ -5,16 +5,12 @@
  * restored data directory keeps that directory out of any other cluster.
  */
 import { resolve } from 'node:path'
-import type { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import type { CoordinationContext } from '../../../coordination/coordination-context.ts'
 import { entryOf, isAbsent, resultOf } from '../../../coordination/store/store-calls.ts'
 import { GrapevineError } from '../../../core/errors.ts'
-import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
 import { readMarker } from '../data-dir.ts'
 
-interface Cluster {
-  readonly store: CoordinationStore
-  readonly keys: CoordinationKeys
-}
+type Cluster = Pick<CoordinationContext, 'store' | 'keys'>
 
 export async function isTrialDirectory(dataDir: string): Promise<boolean> {
   return (await readMarker(dataDir))?.['trial'] === true

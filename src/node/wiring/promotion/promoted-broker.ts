@@ -34,7 +34,7 @@ export type PromotionPorts = Pick<
   /** The host reports the promoted replica's damage as its own. */
   readonly damage: DamageReport
   /** For the wills that the promoted replica publishes. */
-  readonly hooks?: NodeHooks
+  readonly hooks: NodeHooks
   /** Returns the host's ACLs, which decide what the offline sessions queue. Without them, the sessions' next owners decide. */
   readonly accessRules: () => AccessRules | undefined
 }
@@ -80,7 +80,7 @@ export class PromotedBroker implements Promotion {
     this.ended = opening
       .then(async ({ disk, whenPromoted }) => {
         const broker = await openBroker(host, replica, disk, ports, closers)
-        const startHooks = async (): Promise<void> => ports.hooks?.attach(broker, closers)
+        const startHooks = (): Promise<void> => ports.hooks.attach(broker, closers)
         if (whenPromoted === undefined) await startHooks()
         return this.#drain(broker, ports, whenPromoted && (() => whenPromoted().then(startHooks)))
       })
