@@ -1,7 +1,6 @@
 import type { NodeId } from '../../../core/ids.ts'
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import { machineOf } from '../../../core/ports/membership.ts'
-import { FailedHosts } from './failed-hosts.ts'
 import { chooseHostBeside, chooseReplicaHost, isBetterHost, type Placed } from './replica-placement.ts'
 
 /** An offline replica host is replaced after this long: sooner if it is failed over, and at once if acknowledgements depend on it. */
@@ -17,6 +16,8 @@ const REBALANCE_AFTER_MS = 600_000
 const OVERFLOW_WINDOW_MS = 3_600_000
 /** The replica then stays away for this long, because each attempt drains the host. */
 const OVERFLOW_RETRY_MS = 600_000
+/** A machine on which replication stalled is not chosen as replica host for this long, if there is an alternative. */
+const AVOIDED_MS = 600_000
 
 interface HostChoice {
   readonly self: Placed
@@ -33,7 +34,7 @@ interface HostChoice {
 /** The host of one of a node's replicas, and the rules for when the replica moves. */
 export class ReplicaAssignment {
   readonly #clock: Clock
-  readonly #failed: FailedHosts
+  readonly #stalledChecksMax: number
   host: Placed | undefined
   #hostSeenMs: number
   /** The last time at which the current host was chosen, or no other host was preferred. */
@@ -41,12 +42,18 @@ export class ReplicaAssignment {
   #mustMove = false
   /** By machine: when the replica last left its depleted disk, and when it may return. */
   readonly #overflows = new Map<string, { readonly atMs: number; readonly retryAtMs: number }>()
+  /** By machine: when the replica last stalled on it, for example because of a full disk or a broken link. */
+  readonly #stalledAtMs = new Map<string, number>()
+  /** Consecutive checks without progress. Counting checks instead of time ignores pauses of this node. */
+  #stalledChecks = 0
+  /** The highest row count that a resync with the current host has reached. */
+  #rows = 0
   #replacing: Timer | undefined
 
   /** `recordedHost` is the host that an earlier incarnation left in the replica record. */
   constructor(clock: Clock, stalledChecksMax: number, recordedHost: NodeId | undefined) {
     this.#clock = clock
-    this.#failed = new FailedHosts(clock, stalledChecksMax)
+    this.#stalledChecksMax = stalledChecksMax
     this.host = recordedHost === undefined ? undefined : { nodeId: recordedHost }
     this.#hostSeenMs = this.#hostPreferredMs = clock.now()
   }
@@ -56,15 +63,23 @@ export class ReplicaAssignment {
     this.host = members.find(({ nodeId }) => nodeId === this.host?.nodeId) ?? this.host
   }
 
-  /** Records a periodic check that found the replica in sync or its host offline. */
+  /** Call when a periodic check finds the replica in sync or its host offline. */
   resetLag(): void {
-    this.#failed.reset()
+    this.#stalledChecks = this.#rows = 0
   }
 
-  /** Records a periodic check that found the replica lagging. Returns true if it has stalled; the next `choose` then moves it. */
+  /**
+   * Records a periodic check that found the replica lagging. Returns true after `stalledChecksMax` checks with no new high in
+   * `rowsCompared`; the next `choose` then moves the replica.
+   */
   recordLag(host: Placed, rowsCompared: number): boolean {
-    this.#mustMove = this.#failed.recordLag(host, rowsCompared)
-    return this.#mustMove
+    this.#stalledChecks = rowsCompared > this.#rows ? 0 : this.#stalledChecks + 1
+    this.#rows = Math.max(this.#rows, rowsCompared)
+    this.#mustMove = this.#stalledChecks >= this.#stalledChecksMax
+    if (!this.#mustMove) return false
+    this.#stalledAtMs.set(machineOf(host), this.#clock.now())
+    this.resetLag()
+    return true
   }
 
   /** Call when the host has been failed over. `onDue` must call `choose`. */
@@ -91,7 +106,7 @@ export class ReplicaAssignment {
     // New data or a resync would fill a depleted disk completely, which stops its node. A full node sends neither to its current host.
     const wouldOverflow = (member: Placed): boolean =>
       depletedMachines.has(machineOf(member)) && !isNeeded && (self.health === undefined || !isHost(member))
-    const usable = this.#failed.without(
+    const usable = this.#withoutStalled(
       candidates.filter(member => machineOf(member) !== takenMachine && !wouldOverflow(member)),
     )
     const overflowing = candidates.find(member => isHost(member) && wouldOverflow(member))
@@ -121,8 +136,18 @@ export class ReplicaAssignment {
     if (this.host !== undefined && mayStay && !isDue) return
     this.host = next
     this.#mustMove = false
-    this.#failed.reset()
+    this.resetLag()
     this.#hostSeenMs = this.#hostPreferredMs = nowMs
+  }
+
+  /** Filters out members on machines where the replica recently stalled. If none remain, the fault may be this node's, so all are returned. */
+  #withoutStalled(members: readonly Placed[]): readonly Placed[] {
+    const sinceMs = this.#clock.now() - AVOIDED_MS
+    for (const [machine, atMs] of this.#stalledAtMs) if (atMs <= sinceMs) this.#stalledAtMs.delete(machine)
+    const others = members.filter(member => !this.#stalledAtMs.has(machineOf(member)))
+    if (others.length > 0) return others
+    this.#stalledAtMs.clear()
+    return members
   }
 
   #leaveDepleted(machine: string, nowMs: number): void {
