@@ -98,7 +98,7 @@ export class BrokerNode implements NodeStatusSource {
     this.#routeRecovery = new RouteRecovery({ ...ports, interest: this.interest, mqtt: this.mqtt })
     this.#propertySharing = new PropertySharing(ports)
     this.#replicaManager = assembleReplication(ports, options, cluster, this.#propertySharing)
-    this.diskWatchdog = new DiskWatchdog(ports, this.#replicaManager)
+    this.diskWatchdog = new DiskWatchdog({ ...ports, coordinator: this.coordinator }, this.#replicaManager)
     this.#meshPeers = new MeshPeers({ ...cluster.context, leaseTtlMs: options.coordination.leaseTtlMs })
 
     const isServing = (): boolean => this.#phase === 'serving'

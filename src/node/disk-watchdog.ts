@@ -4,13 +4,19 @@
  * All periods are counted in checks, not in elapsed time. The event loop collects completed writes between any two checks, so a paused or
  * starved process is not mistaken for a stalled disk.
  */
+import type { Coordinator } from '../../coordination/coordinator.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import { gauge } from '../../core/metric-builders.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { BrokerPorts } from './broker-ports.ts'
 import type { ReplicaManager } from './replication/replica-manager.ts'
 
-type DiskWatchdogPorts = Pick<BrokerPorts, 'clock' | 'logger' | 'store' | 'integrity' | 'replication'>
+interface DiskWatchdogPorts extends Pick<
+  BrokerPorts,
+  'clock' | 'logger' | 'store' | 'integrity' | 'replication'
+> {
+  readonly coordinator: Coordinator
+}
 
 const CHECK_INTERVAL_MS = 1000
 /** After this many checks without a write, the node writes a probe. */
@@ -103,14 +109,15 @@ export class DiskWatchdog {
   /** The decision is final once the coordination store has recorded the request. Without that store, nothing could fail over. */
   async #failOver(onFailedOver: (error: Error) => void): Promise<void> {
     this.#isRequesting = true
-    const isRequested = await this.#replicas?.requestFailover()
+    const isRequested = await this.#ports.coordinator.replication.requestFailover()
     this.#isRequesting = false
-    if (isRequested !== true || this.#isStopped) return
+    if (!isRequested || this.#isStopped) return
     this.stop()
     const message =
       'the disk is still stalled, so this node stops and its replica takes over; check the disk, then start the node again'
     this.#ports.logger.error(message, { event: 'storage.failing-over' })
-    this.#replicas?.giveUpLease()
+    // Ends the membership without waiting for the shutdown, which needs the disk. A lease that cannot be revoked expires.
+    this.#ports.coordinator.presence.leave().catch(() => undefined)
     onFailedOver(new GrapevineError('STORE_FAILED', message))
   }
 }

@@ -111,16 +111,6 @@ export class ReplicaManager {
     this.#ports.coordinator.replication.isPromotionPaused = isStalled
   }
 
-  /** See `ReplicationCoordinator.requestFailover`. */
-  requestFailover(): Promise<boolean> {
-    return this.#ports.coordinator.replication.requestFailover()
-  }
-
-  /** Ends this node's membership without waiting for its shutdown, which needs the disk. A lease that cannot be revoked expires. */
-  giveUpLease(): void {
-    this.#ports.coordinator.presence.leave().catch(() => undefined)
-  }
-
   stop(): void {
     this.#saveCheckpoint()
     this.#checkTimer?.cancel()
