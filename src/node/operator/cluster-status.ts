@@ -79,7 +79,7 @@ export function describeCluster(
     coordination: options.coordination.store,
     suspended: !coordinator.mayAcknowledge(),
     leader: coordinator.members.filter(({ nodeId }) => nodeId === leader).map(machineOf)[0] ?? leader,
-    members: nodesOf(members.map(member => [machineOf(member), describeMember(member)])),
+    members: nodesOf(members, describeMember),
     ...(gone.length === 0 ? {} : { gone }),
     ...(failedOver.length === 0 ? {} : { failedOver }),
     ...(differingSettings.length === 0 ? {} : { differingSettings }),
@@ -95,49 +95,48 @@ export function describeCluster(
 }
 
 /** Merges the workers of each machine into one node. A promoted replica stays separate, after any node with the same id. */
-function nodesOf(members: readonly (readonly [machine: string, member: MemberStatus])[]): MemberStatus[] {
-  const own = members.filter(([, { standIn }]) => standIn === undefined)
-  const promotedReplicas = members.filter(([, { standIn }]) => standIn !== undefined)
-  const nodes = [...mergeWorkers(own), ...promotedReplicas.map(([, member]) => member)]
+function nodesOf(members: readonly Member[], describe: (member: Member) => MemberStatus): MemberStatus[] {
+  const workers = members.filter(({ standIn }) => standIn === undefined)
+  const promotedReplicas = members.filter(({ standIn }) => standIn !== undefined)
+  const nodes = [
+    ...Array.from(Map.groupBy(workers, machineOf), ([nodeId, own]) =>
+      mergeWorkers(nodeId, own.map(describe)),
+    ),
+    ...promotedReplicas.map(describe),
+  ]
   return nodes.sort((one, other) => Number(one.nodeId > other.nodeId) - Number(one.nodeId < other.nodeId))
 }
 
-function mergeWorkers(
-  members: readonly (readonly [machine: string, member: MemberStatus])[],
-): MemberStatus[] {
-  const machines = Map.groupBy(members, ([machine]) => machine)
-  return Array.from(machines, ([nodeId, group]) => {
-    const workers = group.map(([, member]) => member)
-    const [first] = workers as [MemberStatus]
-    const main = workers.find(worker => worker.nodeId === nodeId) ?? first
-    const copy = mergeReplicas(workers.flatMap(worker => worker.copy ?? []))
-    const node = { ...main, nodeId, ...(copy && { copy }) }
-    if (workers.length === 1) return node
-    const unhealthy = workers.filter(({ health }) => health !== null)
-    const progress = workers.find(worker => worker.progress !== undefined)?.progress
-    const damage = workers.flatMap(worker => worker.damage ?? []).join('; ')
-    const loads = workers.flatMap(({ load }) => load ?? [])
-    return {
-      ...node,
-      state: STATES.find(state => workers.some(worker => worker.state === state)) ?? main.state,
-      ...(main.isPending === true && { isPending: workers.every(({ isPending }) => isPending) }),
-      leader: workers.some(({ leader }) => leader),
-      self: workers.some(({ self }) => self),
-      linkUp: workers.every(({ linkUp }) => linkUp),
-      interestKnown: workers.every(({ interestKnown }) => interestKnown),
-      filters: workers.reduce((sum, { filters }) => sum + filters, 0),
-      load: loads.length === 0 ? null : totals(loads, 'connections', 'sessions'),
-      suspended: workers.some(({ suspended }) => suspended),
-      health:
-        unhealthy.length === 0
-          ? null
-          : unhealthy.map(worker => `${worker.nodeId}: ${worker.health}`).join('; '),
-      ...(workers.some(({ isDiskStalled }) => isDiskStalled) && { isDiskStalled: true }),
-      ...(progress !== undefined && { progress }),
-      ...(damage !== '' && { damage }),
-      accessDiffers: workers.some(({ accessDiffers }) => accessDiffers),
-    }
-  })
+function mergeWorkers(nodeId: string, workers: readonly MemberStatus[]): MemberStatus {
+  const [first] = workers as [MemberStatus]
+  const main = workers.find(worker => worker.nodeId === nodeId) ?? first
+  const copy = mergeReplicas(workers.flatMap(worker => worker.copy ?? []))
+  const node = { ...main, nodeId, ...(copy && { copy }) }
+  if (workers.length === 1) return node
+  const unhealthy = workers.filter(({ health }) => health !== null)
+  const progress = workers.find(worker => worker.progress !== undefined)?.progress
+  const damage = workers.flatMap(worker => worker.damage ?? []).join('; ')
+  const loads = workers.flatMap(({ load }) => load ?? [])
+  return {
+    ...node,
+    state: STATES.find(state => workers.some(worker => worker.state === state)) ?? main.state,
+    ...(main.isPending === true && { isPending: workers.every(({ isPending }) => isPending) }),
+    leader: workers.some(({ leader }) => leader),
+    self: workers.some(({ self }) => self),
+    linkUp: workers.every(({ linkUp }) => linkUp),
+    interestKnown: workers.every(({ interestKnown }) => interestKnown),
+    filters: workers.reduce((sum, { filters }) => sum + filters, 0),
+    load: loads.length === 0 ? null : totals(loads, 'connections', 'sessions'),
+    suspended: workers.some(({ suspended }) => suspended),
+    health:
+      unhealthy.length === 0
+        ? null
+        : unhealthy.map(worker => `${worker.nodeId}: ${worker.health}`).join('; '),
+    ...(workers.some(({ isDiskStalled }) => isDiskStalled) && { isDiskStalled: true }),
+    ...(progress !== undefined && { progress }),
+    ...(damage !== '' && { damage }),
+    accessDiffers: workers.some(({ accessDiffers }) => accessDiffers),
+  }
 }
 
 /** Returns the status of the least replicated worker, with the hosts of all workers. */
