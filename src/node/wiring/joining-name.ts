@@ -14,20 +14,11 @@ import type { BrokerOptions } from '../broker-ports.ts'
  * running elsewhere.
  */
 export async function joiningName(
-  context: Omit<CoordinationContext, 'keys' | 'nodeId'>,
+  context: Omit<CoordinationContext, 'nodeId'>,
   { node, coordination }: NodeConfig,
-  {
-    ownDirId,
-    ...past
-  }: {
-    readonly ownDirId: string
-    readonly lastName: NodeId
-    readonly diskMark: PrimaryDiskMark | undefined
-  },
+  past: { readonly disk: string; readonly lastName: NodeId; readonly diskMark: PrimaryDiskMark | undefined },
 ): Promise<Pick<BrokerOptions, 'nodeId' | 'configuredId'>> {
   const { logger } = context
-  const [disk = ''] = ownDirId.split('.')
-  const keys = coordinationKeys(node.cluster)
   // With default settings, a running replica host normally begins a failover within two lease TTLs of the failure. It waits longer if the
   // node has a restart notice or had migrated all its sessions.
   const patienceMs = 2 * coordination.leaseTtlMs
@@ -36,10 +27,7 @@ export async function joiningName(
       'waiting to join: another process of this node may still be running, or its failover is in progress',
       { event: 'node.waiting-to-join' },
     )
-  const name = await resolveNodeId(
-    { ...context, keys },
-    { nodeId: node.id, disk, ...past, patienceMs, onWaiting },
-  )
+  const name = await resolveNodeId(context, { nodeId: node.id, ...past, patienceMs, onWaiting })
   if (name === node.id) return { nodeId: name }
   if (name !== past.lastName)
     logger.warn('this node was failed over, so it joins under a new member id', {

@@ -53,13 +53,12 @@ export async function openMembership(
   await restartNotice?.announceStart(lastName, ownDirId, () => disk.rowsRead, crashes)
   const isDamaged = await integrity.needsFailover()
   const diskMark = (await journals.epochMemory.load())?.title
+  const past = { disk: ownDirId.split('.')[0] ?? '', lastName, diskMark }
   const { store: storeKind, leaseTtlMs } = config.coordination
   const held = { dataDirId: ownDirId, lockId: storeKind === 'etcd' ? await lockId(dataDir, boot) : undefined }
   if (storeKind === 'etcd') {
     const start = {
-      disk: ownDirId.split('.')[0] ?? '',
-      lastName,
-      diskMark,
+      ...past,
       position: replicated?.position?.atStart,
       mayLackWrites: isDamaged || (await wasLeftOpen(dataDir, boot)),
       discardsReplica: await discardsReplica(dataDir),
@@ -75,9 +74,7 @@ export async function openMembership(
       throw error
     }
   }
-  const { nodeId, configuredId } = isStandalone
-    ? { nodeId: id }
-    : await joiningName(context, config, { ownDirId, lastName, diskMark })
+  const { nodeId, configuredId } = isStandalone ? { nodeId: id } : await joiningName(context, config, past)
   const mayLoseWrites = replicated !== undefined && config.storage.sync !== 'always'
   await saveOpenBootId(dataDir, mayLoseWrites ? boot : undefined)
   // The fields of `BrokerOptions` that identify the member.

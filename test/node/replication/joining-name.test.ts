@@ -36,15 +36,12 @@ describe('A starting node', () => {
   function resolve(lastName = 'a', diskMark?: PrimaryDiskMark): ReturnType<typeof joiningName> {
     const context = {
       store: b.store,
+      keys,
       clock: cluster.clock,
       random: new SeededRandom(1),
       logger: silentLogger,
     }
-    return joiningName(context, config, {
-      ownDirId: 'new disk.1',
-      lastName,
-      diskMark,
-    })
+    return joiningName(context, config, { disk: 'new disk', lastName, diskMark })
   }
 
   it('that is being failed over joins under a new member id and keeps its configured name', async () => {
