@@ -6,14 +6,15 @@ import { counter } from '../../../core/metric-builders.ts'
 export function routingMetrics(broker: CoreParts): Metric[] {
   const { router, interest, forwarder } = broker
   const receiverStats = forwarder.receiver.stats
-  const routed = (to: keyof typeof router.stats): Metric =>
+  const routed = (['nowhere', 'here', 'elsewhere', 'both'] as const).map(to =>
     counter(
       'routing_publications',
       'Publications from clients of this node, by known location of their non-shared subscribers: nowhere, here, elsewhere, both. ' +
         'Another worker of this node counts as elsewhere.',
       () => router.stats[to],
       { to },
-    )
+    ),
+  )
   const unmatched = (sender: string, read: () => number): Metric =>
     counter(
       'forward_unmatched',
@@ -30,19 +31,17 @@ export function routingMetrics(broker: CoreParts): Metric[] {
       read,
       { verdict },
     )
-  const gone = (way: string, read: () => number): Metric =>
+  const gone = (['restored', 'taken', 'given', 'corrupt'] as const).map(way =>
     counter(
       'gossip_gone_interests',
       'Last known interests of offline nodes: restored (from disk), taken (from a peer), given (to a peer), corrupt (on disk; ' +
         'then fetched from a peer, or the node matches everything).',
-      read,
+      () => interest.gone.stats[way],
       { way },
-    )
+    ),
+  )
   return [
-    routed('nowhere'),
-    routed('here'),
-    routed('elsewhere'),
-    routed('both'),
+    ...routed,
     counter(
       'routing_cross_node_publications',
       'Publications from clients of this node that were forwarded to non-shared subscribers on other nodes. ' +
@@ -55,10 +54,7 @@ export function routingMetrics(broker: CoreParts): Metric[] {
     digests('behind', () => interest.stats.digestsBehind),
     digests('differs', () => interest.stats.digestsDiffered),
     digests('unknown', () => interest.stats.digestsUnknown),
-    gone('restored', () => interest.gone.stats.restored),
-    gone('taken', () => interest.gone.stats.taken),
-    gone('given', () => interest.gone.stats.given),
-    gone('corrupt', () => interest.gone.stats.corrupt),
+    ...gone,
     ...dropMetrics(broker),
   ]
 }
