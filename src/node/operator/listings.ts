@@ -40,8 +40,7 @@ export class Listings<Item> {
 
   #page(listing: Listing<Item>): Page<Item> {
     const found: Item[] = []
-    for (let scanned = 0; scanned < limits.listedPerPageMax; scanned++) {
-      if (found.length >= listing.limit) break
+    for (let scanned = 0; scanned < limits.listedPerPageMax && found.length < listing.limit; scanned++) {
       const { done, value } = listing.items.next()
       if (done === true) return { items: found, next: undefined }
       if (value !== undefined) found.push(value)

@@ -9,7 +9,7 @@
  */
 import type { HashedRemoteIndex, RemoteMatch } from '../../../routing/index/remote-index.ts'
 import type { RemoteNode } from '../../../routing/index/remote-node.ts'
-import type { Prediction, MatchedGroup, SharedGroups } from '../../../routing/index/shared-groups.ts'
+import type { Prediction, SharedGroups } from '../../../routing/index/shared-groups.ts'
 import type { TrieLocalIndex } from '../../../routing/index/local-index.ts'
 import type { Incarnation, NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
@@ -136,9 +136,8 @@ export class RoutingInspector implements RoutingControl {
   #localRecipients({ topic, qos, publisher }: ExplainQuery): Explanation['local'] {
     const found = new Map<LocalMatch['subscriber'], LocalRecipient>()
     const others = new Set<LocalMatch['subscriber']>()
-    for (const { subscriber, filter, qos: subscribed, noLocal } of this.#node.localIndex.subscriptionsFor(
-      topic,
-    )) {
+    const subscriptions = this.#node.localIndex.subscriptionsFor(topic)
+    for (const { subscriber, filter, qos: subscribed, noLocal } of subscriptions) {
       const before = found.get(subscriber)
       if (before === undefined && found.size >= limits.explainedItemsMax) {
         others.add(subscriber)
@@ -241,8 +240,7 @@ export class RoutingInspector implements RoutingControl {
       expiresAtMs: undefined,
     }
     return [...groups.values()].map(({ local, remote }) => {
-      const group: MatchedGroup = { local, remote }
-      const prediction = sharedGroups.predict(group, publication)
+      const prediction = sharedGroups.predict({ local, remote }, publication)
       const members = prediction.members.map(({ isConnected, isLive, ...node }) => ({
         ...node,
         connected: isConnected,

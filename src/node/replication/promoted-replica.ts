@@ -24,9 +24,7 @@ export function continuedTimeline(
       if (mark === undefined || mark.wallMs >= clock.wallNow()) return mark
       return { ...mark, wallMs: Math.min(clock.wallNow(), mark.wallMs + clockChangeMs) }
     },
-    save: mark => {
-      memory.save(mark)
-    },
+    save: mark => memory.save(mark),
   }
 }
 

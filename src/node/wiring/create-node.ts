@@ -152,14 +152,8 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
     })
     const { isTrial } = membership
     const warnings = await watchWarnings(startup, broker, etcd, expiry, modeDrift, crashes, isTrial)
-    const adminParts = {
-      reload,
-      callers,
-      users,
-      warnings,
-      tlsListeners: () => tlsEngines.status(),
-      certificate,
-    }
+    const tlsListeners = () => tlsEngines.status()
+    const adminParts = { reload, callers, users, warnings, tlsListeners, certificate }
     const adminUrl = await openAdmin(startup, storage, membership, opened, adminParts)
     const node = await joinCluster(startup, membership, opened, reload, crashes, adminUrl)
     published?.start(settings => broker.coordinator.presence.describe({ settings }), configFile?.last)
