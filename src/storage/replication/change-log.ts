@@ -50,29 +50,19 @@ export class ChangeLog {
   readonly lastLoaded: Pick<Entry, 'run' | 'sequence'> | undefined
   readonly #entriesMax: number
   /** By index, oldest first; the indexes are consecutive. Not an array, because `shift` copies it during V8's incremental marking. */
-  readonly #entries: Map<number, Entry>
+  readonly #entries = new Map<number, Entry>()
   #length = 0
-  #nextIndex: number
+  #nextIndex = 1
   /** Rows to delete with the next entry. */
-  #obsolete: string[]
+  #obsolete: string[] = []
   /** Keys changed since the last entry; undefined if there are too many to log. */
   #changed: string[] | undefined = []
   #changedLength = 0
 
-  private constructor(
-    run: string,
-    entriesMax: number,
-    entries: Entry[],
-    obsolete: string[],
-    last: Entry | undefined,
-  ) {
-    this.lastLoaded = last
+  private constructor(run: string, entriesMax: number, lastLoaded: Entry | undefined) {
     this.run = run
     this.#entriesMax = entriesMax
-    this.#entries = new Map(entries.map(entry => [entry.index, entry]))
-    this.#obsolete = obsolete
-    this.#nextIndex = (entries.at(-1)?.index ?? 0) + 1
-    for (const { keys } of entries) this.#length += keys.length
+    this.lastLoaded = lastLoaded
   }
 
   /** Loads the log. It starts empty unless all entries are intact and the last is from the store's previous opening and this `machineRun`. */
@@ -95,10 +85,10 @@ export class ChangeLog {
       last?.run === runOf(previous, machineRun) &&
       entries.length === rows.length &&
       last.index === (entries[0] as Entry).index + entries.length - 1
-    const run = runOf(current, machineRun)
-    return isComplete
-      ? new ChangeLog(run, entriesMax, entries, [], last)
-      : new ChangeLog(run, entriesMax, [], rows, last)
+    const log = new ChangeLog(runOf(current, machineRun), entriesMax, last)
+    if (isComplete) for (const entry of entries) log.#add(entry)
+    else log.#obsolete = rows
+    return log
   }
 
   /** Call for each replicated key before its change is appended. */
@@ -123,10 +113,9 @@ export class ChangeLog {
     const entry = { index: this.#nextIndex, run: this.run, sequence, keys }
     this.#changed = []
     this.#changedLength = 0
-    this.#length += keys.length
-    while (this.#entries.size >= this.#entriesMax || (this.#length > LENGTH_MAX && this.#entries.size > 0))
+    this.#add(entry)
+    while (this.#entries.size > this.#entriesMax || (this.#length > LENGTH_MAX && this.#entries.size > 1))
       this.#dropOldest()
-    this.#entries.set(this.#nextIndex++, entry)
     const entryKey = keyOf(entry, this.#entriesMax)
     const operations = [encode(entryKey, entry)]
     for (const key of this.#obsolete) if (key !== entryKey) operations.push({ type: 'del', key })
@@ -142,6 +131,12 @@ export class ChangeLog {
     if (from < 0 || last === undefined || run === this.run || this.#changed === undefined) return undefined
     const logged = entries.slice(from + 1).flatMap(({ keys }) => JSON.parse(keys) as string[])
     return { keys: logged.concat(this.#changed), lastSequence: last.sequence }
+  }
+
+  #add(entry: Entry): void {
+    this.#entries.set(entry.index, entry)
+    this.#length += entry.keys.length
+    this.#nextIndex = entry.index + 1
   }
 
   #dropOldest(): void {
