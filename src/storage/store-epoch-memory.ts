@@ -1,12 +1,12 @@
 import { errorMessage } from '../../core/errors.ts'
-import { isInteger, isString, listOf } from '../../core/json-value.ts'
+import { isInteger, isObject, isString, listOf, tryParseJson } from '../../core/json-value.ts'
 import { partialFormat } from '../../core/json-format.ts'
 import type { EpochMark, EpochMemory, OwnerClaims } from '../../core/ports/storage/epoch-memory.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { Store } from '../../core/ports/storage/store.ts'
+import { EPOCH_KEY } from './integrity/row-kinds.ts'
 import { corrupt, sealBody, unsealBody } from './record-seal.ts'
 
-const KEY = 'coordination/epoch'
 /** First byte of a record from an early build, which wrote plain JSON without the checksummed envelope. */
 const UNSEALED = '{'.charCodeAt(0)
 
@@ -20,9 +20,9 @@ export function storeEpochMemory(store: Store, logger: Logger): EpochMemory {
   return {
     /** Throws `GrapevineError` STORE_CORRUPT if the record is corrupt. */
     async load(): Promise<EpochMark | undefined> {
-      const value = await store.get(KEY)
+      const value = await store.get(EPOCH_KEY)
       if (value === undefined) return undefined
-      const mark = parse(value[0] === UNSEALED ? value : unsealBody(KEY, value, 'coordination mark'))
+      const mark = parse(value[0] === UNSEALED ? value : unsealBody(EPOCH_KEY, value, 'coordination mark'))
       const { epoch, revision, lastClaim, claimedEpoch, owners, title, resizeNumber } = mark
       const counts = [
         epoch,
@@ -35,7 +35,7 @@ export function storeEpochMemory(store: Store, logger: Logger): EpochMemory {
       ]
       const isMark = counts.every(Number.isSafeInteger)
       if (!isMark || epoch === undefined || revision === undefined || !isOwnerClaims(owners ?? [])) {
-        throw corrupt(KEY, 'it is not a valid coordination epoch record')
+        throw corrupt(EPOCH_KEY, 'it is not a valid coordination epoch record')
       }
       return {
         epoch,
@@ -51,7 +51,7 @@ export function storeEpochMemory(store: Store, logger: Logger): EpochMemory {
     save(mark: EpochMark): void {
       const body = new TextEncoder().encode(JSON.stringify(markFormat.toJson(mark)))
       try {
-        store.append([{ type: 'put', key: KEY, value: sealBody(KEY, 'coordination mark', body) }])
+        store.append([{ type: 'put', key: EPOCH_KEY, value: sealBody(EPOCH_KEY, 'coordination mark', body) }])
       } catch (error) {
         // Safe to ignore: a failed store already stops acknowledgements, and `EpochMemory.load` may return an earlier value anyway.
         logger.debug('could not store the coordination epoch', {
@@ -68,9 +68,6 @@ function isOwnerClaim(value: unknown): value is OwnerClaims[number] {
 }
 
 function parse(json: Uint8Array): Partial<EpochMark> {
-  try {
-    return markFormat.fromJson(JSON.parse(new TextDecoder().decode(json)) as object)
-  } catch {
-    throw corrupt(KEY, 'it is not a valid coordination epoch record')
-  }
+  const fields = tryParseJson(new TextDecoder().decode(json))
+  return isObject(fields) ? markFormat.fromJson(fields) : {}
 }
