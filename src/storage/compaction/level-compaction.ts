@@ -6,8 +6,21 @@ import { ignoreMissing } from '../../../core/errors.ts'
 import { oneAtATime } from '../../../core/promises.ts'
 import { Table } from '../salvage/level-table.ts'
 import type { SalvagingLevel } from '../salvage/salvaging-level.ts'
-import { overlapping, type CompactableStore, type Slice, type TableInfo } from './space-reclaimer.ts'
 import { estimateGarbage } from './table-garbage.ts'
+
+export interface TableInfo {
+  readonly file: string
+  readonly size: number
+  readonly smallest: Buffer
+  readonly largest: Buffer
+}
+
+/** An inclusive key range, with the tables of all levels that begin in it. */
+export interface Slice {
+  readonly from: Buffer
+  readonly to: Buffer
+  readonly tables: readonly TableInfo[]
+}
 
 /** A line of the property `leveldb.sstables`: file number, size, smallest and largest key. */
 const TABLE_LINE = /^ (\d+):(\d+)\['(.*)' @ \d+ : \d \.\. '(.*)' @ \d+ : \d\]$/gm
@@ -19,7 +32,7 @@ const compactRange = oneAtATime((files: SalvagingLevel, from: string, to: string
   files.database.compactRange(from, to),
 )
 
-export class LevelCompaction implements CompactableStore {
+export class LevelCompaction {
   readonly #dir: string
   readonly #files: SalvagingLevel
   readonly #writeMarkers: (keys: readonly string[]) => Promise<void>
@@ -41,6 +54,7 @@ export class LevelCompaction implements CompactableStore {
     }))
   }
 
+  /** Estimates the bytes that a compaction would remove from the table. */
   garbageIn({ file, size }: TableInfo): Promise<number> {
     return estimateGarbage(this.#files.database, join(this.#dir, file), size)
   }
@@ -50,6 +64,7 @@ export class LevelCompaction implements CompactableStore {
     return bavail * bsize
   }
 
+  /** The size of the write-ahead log, which `flushLog` and `compact` rewrite as a table. */
   async logBytes(): Promise<number> {
     let bytes = 0
     for (const file of await readdir(this.#dir))
@@ -72,6 +87,10 @@ export class LevelCompaction implements CompactableStore {
     await this.#writeMarkers(slice.tables.map(({ smallest }) => smallest.toString() + MARKER_SUFFIX))
     await compactRange(this.#files, slice.from.toString(), slice.to.toString() + MARKER_SUFFIX)
   }
+}
+
+export function overlapping(tables: readonly TableInfo[], { from, to }: Slice): TableInfo[] {
+  return tables.filter(({ smallest, largest }) => smallest.compare(to) <= 0 && largest.compare(from) >= 0)
 }
 
 /** LevelDB does not escape a backslash, so a key can be misread. That only shifts the range of a compaction. */

@@ -8,31 +8,7 @@
 import { errorMessage } from '../../../core/errors.ts'
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
-
-export interface TableInfo {
-  readonly file: string
-  readonly size: number
-  readonly smallest: Buffer
-  readonly largest: Buffer
-}
-
-/** An inclusive key range, with the tables of all levels that begin in it. */
-export interface Slice {
-  readonly from: Buffer
-  readonly to: Buffer
-  readonly tables: readonly TableInfo[]
-}
-
-export interface CompactableStore {
-  tables(): readonly TableInfo[]
-  /** Estimates the bytes that a compaction would remove from the table. */
-  garbageIn(table: TableInfo): Promise<number>
-  freeBytes(): Promise<number>
-  /** The size of the write-ahead log, which `flushLog` and `compact` rewrite as a table. */
-  logBytes(): Promise<number>
-  flushLog(): Promise<void>
-  compact(slice: Slice): Promise<void>
-}
+import { overlapping, type LevelCompaction, type Slice, type TableInfo } from './level-compaction.ts'
 
 export interface ReclaimOptions {
   readonly logger: Logger
@@ -44,7 +20,7 @@ export interface ReclaimOptions {
 
 interface ReclaimerPorts extends ReclaimOptions {
   readonly clock: Clock
-  readonly store: CompactableStore
+  readonly store: LevelCompaction
   /** Changes with every write. */
   readonly version: () => number
   /** True while a compaction could free nothing, as during a backup, whose snapshot keeps the old files. */
@@ -183,10 +159,6 @@ export class SpaceReclaimer {
     this.#isPostponed = true
     return false
   }
-}
-
-export function overlapping(tables: readonly TableInfo[], { from, to }: Slice): TableInfo[] {
-  return tables.filter(({ smallest, largest }) => smallest.compare(to) <= 0 && largest.compare(from) >= 0)
 }
 
 function slicesOf(all: readonly TableInfo[]): Slice[] {
