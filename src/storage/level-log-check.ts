@@ -1,10 +1,9 @@
-import { access, readdir, readFile } from 'node:fs/promises'
+import { existsSync } from 'node:fs'
+import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { errorMessage, systemErrorCode } from '../../core/errors.ts'
 import { parseLog, type LogContent } from './level-log.ts'
 import { Manifest } from './salvage/level-manifest.ts'
-
-const LOG_FILE = /^\d+\.log$/
 
 /**
  * Looks for corruption that LevelDB would skip silently, losing batches. Reads the manifest and the logs that LevelDB would
@@ -22,19 +21,13 @@ export async function findLogDamage(
   if (edits === undefined) return undefined // LevelDB reports a missing manifest itself
   if (edits.brokenAt !== undefined && !edits.isTorn) return damaged(manifest, edits.brokenAt)
   const { logNumber: oldest, lastSequence } = new Manifest(edits.writes)
-  if (oldest > 0) {
-    const file = `${String(oldest).padStart(6, '0')}.log`
-    const isThere = await access(join(dir, file)).then(
-      () => true,
-      () => false,
-    )
-    if (!isThere) return `its file ${file} is missing`
-  }
-  const logs = files.filter(file => LOG_FILE.test(file) && numberOf(file) >= oldest)
+  const oldestFile = `${String(oldest).padStart(6, '0')}.log`
+  if (oldest > 0 && !existsSync(join(dir, oldestFile))) return `its file ${oldestFile} is missing`
+  const logs = sortedLogs(files).filter(file => numberOf(file) >= oldest)
   let tornBefore: string | undefined
   // LevelDB numbers operations consecutively, so a log that starts above this number follows lost writes.
   let nextSequence = lastSequence + 1
-  for (const file of logs.sort((a, b) => numberOf(a) - numberOf(b))) {
+  for (const file of logs) {
     const log = await readLog(dir, file)
     if (log === undefined) {
       nextSequence = Infinity
@@ -57,10 +50,13 @@ export async function findLogDamage(
 
 /** True if the newest log ends in an incomplete write, which opening the database discards. Never rejects. */
 export async function hasTornLog(dir: string): Promise<boolean> {
-  const logs = (await readdir(dir).catch((): string[] => [])).filter(file => LOG_FILE.test(file))
-  const newest = logs.sort((a, b) => numberOf(a) - numberOf(b)).at(-1)
+  const newest = sortedLogs(await readdir(dir).catch(() => [])).at(-1)
   if (newest === undefined) return false
   return (await readLog(dir, newest).catch(() => undefined))?.brokenAt !== undefined
+}
+
+function sortedLogs(files: readonly string[]): string[] {
+  return files.filter(file => /^\d+\.log$/.test(file)).sort((a, b) => numberOf(a) - numberOf(b))
 }
 
 function damaged(file: string, offset: number): string {

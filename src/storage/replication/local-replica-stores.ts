@@ -1,4 +1,5 @@
-import { access, mkdir, readdir, rm, writeFile } from 'node:fs/promises'
+import { existsSync } from 'node:fs'
+import { mkdir, readdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isNodeId, type NodeId } from '../../../core/ids.ts'
 import type { ReplicaStores } from '../../../core/ports/replication/replica-stores.ts'
@@ -22,11 +23,7 @@ export function localReplicaStores(
 
     async hasTornLog(nodeId: NodeId): Promise<boolean> {
       const marker = join(dir, nodeId, TORN_FILE)
-      if (!(await hasTornLog(join(dir, nodeId))))
-        return access(marker).then(
-          () => true,
-          () => false,
-        )
+      if (!(await hasTornLog(join(dir, nodeId)))) return existsSync(marker)
       // If no file can be created here, the store cannot be opened either, and its log stays torn.
       await writeFile(marker, '', { flush: true }).catch(() => undefined)
       return true
