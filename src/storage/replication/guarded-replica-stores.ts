@@ -5,7 +5,7 @@ import type { Store } from '../../../core/ports/storage/store.ts'
 /** Wraps `ReplicaStores` so that `open` waits while `empty` is closing, and possibly deleting, that replica's store. */
 export class GuardedReplicaStores {
   readonly #stores: ReplicaStores
-  readonly #emptied = new Map<NodeId, Promise<unknown>>()
+  readonly #emptied = new Map<NodeId, Promise<void>>()
 
   constructor(stores: ReplicaStores) {
     this.#stores = stores
@@ -22,20 +22,16 @@ export class GuardedReplicaStores {
 
   /** Closes the store, then deletes it if `mayDelete` allows; `open` waits meanwhile. Returns true if deleted. */
   async empty(nodeId: NodeId, store: Store, mayDelete: () => Promise<boolean>): Promise<boolean> {
-    const emptying = this.#empty(nodeId, store, mayDelete)
-    const emptied = emptying.catch(() => undefined)
+    const { promise: emptied, resolve } = Promise.withResolvers<void>()
     this.#emptied.set(nodeId, emptied)
     try {
-      return await emptying
+      await store.close()
+      const shouldDelete = await mayDelete()
+      if (shouldDelete) await this.#stores.delete(nodeId)
+      return shouldDelete
     } finally {
       if (this.#emptied.get(nodeId) === emptied) this.#emptied.delete(nodeId)
+      resolve()
     }
-  }
-
-  async #empty(nodeId: NodeId, store: Store, mayDelete: () => Promise<boolean>): Promise<boolean> {
-    await store.close()
-    const shouldDelete = await mayDelete()
-    if (shouldDelete) await this.#stores.delete(nodeId)
-    return shouldDelete
   }
 }
