@@ -101,8 +101,14 @@ export class FrameReader {
     return this.bytes(length)
   }
 
-  async *section(): AsyncGenerator<StorePage> {
-    for (let frame = await this.frame(); frame.length > 0; frame = await this.frame()) yield decodeRows(frame)
+  /** `fail` throws the caller's error in place of a read error. */
+  async *section(fail: (error: unknown) => never): AsyncGenerator<StorePage> {
+    try {
+      for (let frame = await this.frame(); frame.length > 0; frame = await this.frame())
+        yield decodeRows(frame)
+    } catch (error) {
+      fail(error)
+    }
   }
 
   async end(): Promise<void> {
@@ -151,13 +157,7 @@ export async function openBackup(file: string): Promise<BackupReader> {
       get share() {
         return size === 0 ? 0 : input.bytesRead / size
       },
-      async *section() {
-        try {
-          yield* frames.section()
-        } catch (error) {
-          damaged(error)
-        }
-      },
+      section: () => frames.section(damaged),
       verify: () => frames.end().catch(damaged),
       close: () => void input.destroy(),
     }

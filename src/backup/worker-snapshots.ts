@@ -70,13 +70,7 @@ export async function fetchSnapshot(directory: SocketDirectory, index: number): 
   return {
     member,
     resumeWrites: () => void socket.write(SIGNAL),
-    async *pages() {
-      try {
-        yield* frames.section()
-      } catch (error) {
-        failed(error)
-      }
-    },
+    pages: () => frames.section(failed),
     close: async () => void socket.destroy(),
   }
 }
