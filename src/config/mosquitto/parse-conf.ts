@@ -44,15 +44,7 @@ export interface ConfBridge {
   readonly options: Directive[]
 }
 
-export interface Conf {
-  readonly global: Section
-  /** Receives the listener options that precede the first `listener` line of their file. */
-  readonly defaultListener: ConfListener
-  readonly listeners: readonly ConfListener[]
-  readonly bridges: readonly ConfBridge[]
-  /** The line that loads `mosquitto_sparkplug_aware`. */
-  readonly sparkplug: Place | undefined
-}
+export type Conf = Readonly<Omit<ConfParser, 'parse'>>
 
 /** Parser state for one file. Mosquitto resets it for every included file, and resumes it afterwards. */
 interface FileState {
@@ -68,11 +60,13 @@ export function parseConf(file: ConfFile, report: Report): Conf {
   return parser
 }
 
-class ConfParser implements Conf {
+class ConfParser {
   readonly global: Section = { options: new Map(), plugins: new Set() }
+  /** Receives the listener options that precede the first `listener` line of their file. */
   readonly defaultListener = newListener(undefined, 1883, undefined)
   readonly listeners: ConfListener[] = []
   readonly bridges: ConfBridge[] = []
+  /** The line that loads `mosquitto_sparkplug_aware`. */
   sparkplug: Place | undefined
   readonly #report: Report
   readonly #loaded = new Map<string, FilePlugin | 'ignored'>()
