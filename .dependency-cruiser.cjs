@@ -216,7 +216,7 @@ module.exports = {
         path: `${adapters}|${wiring}|^test/|^bench/(?!document/)`,
         // Store and gossip logic that does no I/O of its own, so the simulator can use it.
         pathNot:
-          '^src/storage/(paced-store|lingering-store|write-buffer|session-keys|session-record-codec|commit-progress|journal-writer|retained-checkpoint|integrity/.*|payloads/payload-rows|replication/(replicated-store|replication-frames|preload-store|guarded-replica-stores|local-store-replication)|store-journals|store-(epoch|timeline)-memory|store-.*-journal)\\.ts$|^coordination/embedded/(key-value-state|watch-hub)\\.ts$|^(gossip/gossipsub-adapter|src/mesh/silent-logger)\\.ts$',
+          '^src/storage/(paced-store|lingering-store|write-buffer|session-keys|session-record-codec|sequenced-store|journal-writer|retained-checkpoint|integrity/.*|payloads/payload-rows|replication/(replicated-store|replication-frames|preload-store|guarded-replica-stores|local-store-replication)|store-journals|store-(epoch|timeline)-memory|store-.*-journal)\\.ts$|^coordination/embedded/(key-value-state|watch-hub)\\.ts$|^(gossip/gossipsub-adapter|src/mesh/silent-logger)\\.ts$',
       },
     },
     {

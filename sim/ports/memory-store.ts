@@ -2,7 +2,7 @@ import { oncePerTurn } from '../../core/once-per-turn.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Store, StoreOperation, StorePage } from '../../core/ports/storage/store.ts'
 import { compareUtf8 } from '../../core/key-ranges.ts'
-import { SequencedStore } from '../../src/storage/commit-progress.ts'
+import { SequencedStore } from '../../src/storage/sequenced-store.ts'
 
 interface MemoryStoreOptions {
   /** Appended batches are committed in a task passed to `clock.defer`. */
@@ -28,7 +28,7 @@ export class MemoryStore extends SequencedStore implements Store {
   }
 
   append(batch: readonly StoreOperation[]): number {
-    const sequence = this.progress.append(batch.length)
+    const sequence = this.nextSequence(batch.length)
     for (const operation of batch) this.#pending.push(operation)
     this.#commitSoon()
     return sequence
@@ -41,16 +41,16 @@ export class MemoryStore extends SequencedStore implements Store {
       if (operation.type === 'put') this.#entries.set(operation.key, operation.value)
       else this.#entries.delete(operation.key)
     }
-    this.progress.commit(this.progress.appended)
+    this.markCommitted(this.appended)
   }
 
   async get(key: string): Promise<Uint8Array | undefined> {
-    this.progress.assertOpen()
+    this.assertOpen()
     return this.#entries.get(key)
   }
 
   getSync(key: string): Uint8Array | undefined {
-    this.progress.assertOpen()
+    this.assertOpen()
     return this.#entries.get(key)
   }
 
@@ -59,7 +59,7 @@ export class MemoryStore extends SequencedStore implements Store {
   }
 
   async page(from: string, to: string, max: number): Promise<StorePage> {
-    this.progress.assertOpen()
+    this.assertOpen()
     const prefix = commonPrefix(from, to)
     const found: [string, Uint8Array][] = []
     for (const entry of this.#entries) {
@@ -70,8 +70,8 @@ export class MemoryStore extends SequencedStore implements Store {
   }
 
   close(): Promise<void> {
-    this.progress.close()
-    this.#closed ??= this.progress.flush()
+    this.markClosed()
+    this.#closed ??= this.flush()
     return this.#closed
   }
 }

@@ -15,7 +15,7 @@ import type {
   StorePage,
   WriteTrailer,
 } from '../../core/ports/storage/store.ts'
-import { CommitProgress } from '../../src/storage/commit-progress.ts'
+import { SequencedStore } from '../../src/storage/sequenced-store.ts'
 import { MemoryStore } from '../ports/memory-store.ts'
 import { DAMAGE_PREFIX, isSealed } from '../../src/storage/integrity/row-kinds.ts'
 import { Volume } from './volume.ts'
@@ -151,12 +151,11 @@ export class CrashDisk {
   }
 }
 
-export class CrashDiskStore implements Store {
+export class CrashDiskStore extends SequencedStore implements Store {
   readonly openings: StoreOpenings
   readonly #clock: Clock
   readonly #disk: CrashDisk
   readonly #reader: MemoryStore
-  readonly #progress = new CommitProgress()
   #pending: (readonly StoreOperation[])[] = []
   /** With atomic writes, the batches for the next write. A crash loses all of them. */
   readonly #waiting: (readonly StoreOperation[])[] = []
@@ -166,27 +165,12 @@ export class CrashDiskStore implements Store {
   readonly #trailers: WriteTrailer[] = []
 
   constructor(clock: Clock, disk: CrashDisk) {
+    super()
     // A real store that finds damaged files on opening forgets its previous opening too.
     this.openings = { previous: disk.isDamaged ? undefined : disk.lastOpening, current: disk.nextOpening() }
     this.#clock = clock
     this.#disk = disk
     this.#reader = new MemoryStore({ clock, entries: disk.entries })
-  }
-
-  get appended(): number {
-    return this.#progress.appended
-  }
-
-  get committed(): number {
-    return this.#progress.committed
-  }
-
-  onCommitted(listener: (upTo: number) => void): void {
-    this.#progress.onCommitted(listener)
-  }
-
-  onFailed(listener: (error: Error) => void): void {
-    this.#progress.onFailed(listener)
   }
 
   /** Without `Volume.hasAtomicWrites`, every batch gets the trailer, because a crash may keep any prefix of the batches. */
@@ -195,7 +179,7 @@ export class CrashDiskStore implements Store {
   }
 
   append(batch: readonly StoreOperation[]): number {
-    const sequence = this.#progress.append(batch.length)
+    const sequence = this.nextSequence(batch.length)
     if (this.#disk.volume.hasAtomicWrites) this.#waiting.push([...batch])
     else this.#addPending(batch)
     this.#write()
@@ -207,13 +191,13 @@ export class CrashDiskStore implements Store {
   }
 
   async get(key: string): Promise<Uint8Array | undefined> {
-    this.#progress.assertOpen()
+    this.assertOpen()
     if (this.#disk.volume.blocksReads) await this.#disk.volume.resumed(this.#clock)
     return this.#reader.get(key)
   }
 
   getSync(key: string): Uint8Array | undefined {
-    this.#progress.assertOpen()
+    this.assertOpen()
     return this.#reader.getSync(key)
   }
 
@@ -222,18 +206,14 @@ export class CrashDiskStore implements Store {
   }
 
   async page(from: string, to: string, max: number): Promise<StorePage> {
-    this.#progress.assertOpen()
+    this.assertOpen()
     if (this.#disk.volume.blocksReads) await this.#disk.volume.resumed(this.#clock)
     return this.#reader.page(from, to, max)
   }
 
-  flush(): Promise<void> {
-    return this.#progress.flush()
-  }
-
   close(): Promise<void> {
-    this.#progress.close()
-    return this.#progress.flush().catch(() => undefined)
+    this.markClosed()
+    return this.flush().catch(() => undefined)
   }
 
   takePending(): readonly (readonly StoreOperation[])[] {
@@ -261,21 +241,21 @@ export class CrashDiskStore implements Store {
 
   /** Group commit: batches appended during a write go into the next write. */
   #write(): void {
-    if (this.#writing !== undefined || this.#progress.hasFailed) return
+    if (this.#writing !== undefined || this.hasFailed) return
     if (this.#waiting.length > 0) this.#addPending(this.#waiting.splice(0).flat())
     if (this.#pending.length === 0) return
     const count = this.#pending.length
-    const upTo = this.#progress.appended
+    const upTo = this.appended
     const complete = (): void => {
       if (this.#disk.volume.isHung) return this.#disk.volume.whenResumed(this.#clock, complete)
       this.#writing = undefined
       if (this.#disk.isFull) {
-        this.#progress.fail(new GrapevineError('STORE_FAILED', 'no space left on the simulated disk'))
+        this.markFailed(new GrapevineError('STORE_FAILED', 'no space left on the simulated disk'))
         return
       }
       this.#forgetSynced()
       for (const batch of this.#pending.splice(0, count)) this.#apply(batch)
-      this.#progress.commit(upTo)
+      this.markCommitted(upTo)
       this.#write()
     }
     this.#writing = this.#clock.schedule(this.#disk.nextWriteMs(), complete)

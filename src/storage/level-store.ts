@@ -9,7 +9,7 @@ import type {
   StorePage,
   WriteTrailer,
 } from '../../core/ports/storage/store.ts'
-import { SequencedStore } from './commit-progress.ts'
+import { SequencedStore } from './sequenced-store.ts'
 import { LevelCompaction } from './compaction/level-compaction.ts'
 import { SpaceReclaimer, type ReclaimOptions } from './compaction/space-reclaimer.ts'
 import { isCorruption, lastOpening, levelReadError, readPage } from './level-database.ts'
@@ -127,13 +127,13 @@ export class LevelStore extends SequencedStore implements Store {
       ...options,
       store: new LevelCompaction(this.#dir, this.files, keys => this.#writeMarkers(keys)),
       version: () => this.committed,
-      isBlocked: () => this.#openSnapshots.size > 0 || this.progress.hasFailed,
+      isBlocked: () => this.#openSnapshots.size > 0 || this.hasFailed,
     })
   }
 
   /** Deletes keys that do not exist. No row changes, so the write has no sequence and no trailer. */
   async #writeMarkers(keys: readonly string[]): Promise<void> {
-    this.progress.assertOpen()
+    this.assertOpen()
     const operations = keys.map((key): StoreOperation => ({ type: 'del', key }))
     await this.#write(operations, true).catch((error: unknown) => this.#retryOrFail(error, operations, true))
   }
@@ -143,7 +143,7 @@ export class LevelStore extends SequencedStore implements Store {
   }
 
   append(batch: readonly StoreOperation[]): number {
-    const sequence = this.progress.append(batch.length)
+    const sequence = this.nextSequence(batch.length)
     const group = this.#gather()
     for (const operation of batch) group.operations.push(operation)
     group.upTo = sequence
@@ -152,7 +152,7 @@ export class LevelStore extends SequencedStore implements Store {
 
   #gather(): Group {
     if (this.#gathering !== undefined) return this.#gathering
-    const group: Group = { operations: [], upTo: this.progress.appended }
+    const group: Group = { operations: [], upTo: this.appended }
     this.#gathering = group
     // Deferred, so that all batches appended in this event-loop turn form one write.
     if (!this.#isWriting) this.#options.clock.defer(() => void this.#writeGroups(), 'flush')
@@ -180,7 +180,7 @@ export class LevelStore extends SequencedStore implements Store {
         }
         if (!sync && this.#options.sync === 'batch') this.#startSyncTimer()
       }
-      if (group.upTo > this.progress.committed) this.progress.commit(group.upTo)
+      if (group.upTo > this.committed) this.markCommitted(group.upTo)
     }
     this.#isWriting = false
   }
@@ -238,14 +238,14 @@ export class LevelStore extends SequencedStore implements Store {
 
   /** Ensures that a group, even an empty one, is written next, so that the fsync that is due (`#isSyncDue`) takes place. */
   #sync(): Promise<void> {
-    this.#gathering ??= { operations: [], upTo: this.progress.appended }
+    this.#gathering ??= { operations: [], upTo: this.appended }
     return this.#writeGroups()
   }
 
   #fail(error: unknown): void {
     this.#cancelSync()
     this.#gathering = undefined
-    this.progress.fail(
+    this.markFailed(
       new GrapevineError(
         'STORE_FAILED',
         `writing to the store in ${this.#dir} failed (${errorMessage(error)}); the store accepts no further writes: ` +
@@ -256,7 +256,7 @@ export class LevelStore extends SequencedStore implements Store {
   }
 
   async get(key: string): Promise<Uint8Array | undefined> {
-    this.progress.assertOpen()
+    this.assertOpen()
     try {
       return await this.files.database.get(key)
     } catch (error) {
@@ -265,7 +265,7 @@ export class LevelStore extends SequencedStore implements Store {
   }
 
   getSync(key: string): Uint8Array | undefined {
-    this.progress.assertOpen()
+    this.assertOpen()
     try {
       return this.files.database.getSync(key)
     } catch (error) {
@@ -274,7 +274,7 @@ export class LevelStore extends SequencedStore implements Store {
   }
 
   async getMany(keys: readonly string[]): Promise<readonly (Uint8Array | undefined)[]> {
-    this.progress.assertOpen()
+    this.assertOpen()
     try {
       return await this.files.database.getMany([...keys])
     } catch (error) {
@@ -283,7 +283,7 @@ export class LevelStore extends SequencedStore implements Store {
   }
 
   async page(from: string, to: string, max: number): Promise<StorePage> {
-    this.progress.assertOpen()
+    this.assertOpen()
     try {
       const page = await (max >= SCAN_PAGE_ROWS
         ? this.files.pageThread.read([from, to, max], this.committed)
@@ -300,7 +300,7 @@ export class LevelStore extends SequencedStore implements Store {
    * store is closed. The pause allows a consistent snapshot of several stores.
    */
   async snapshot(): Promise<StoreSnapshot> {
-    this.progress.assertOpen()
+    this.assertOpen()
     const pause = {}
     const resumeWrites = (): void => {
       if (this.#pauses.delete(pause)) void this.#writeGroups()
@@ -334,14 +334,14 @@ export class LevelStore extends SequencedStore implements Store {
   }
 
   async #close(): Promise<void> {
-    this.progress.close()
+    this.markClosed()
     this.#reclaimer?.stop()
     if (this.#pauses.size > 0) {
       this.#pauses.clear()
       void this.#writeGroups()
     }
-    await this.progress.flush().catch(() => undefined)
-    if (this.#syncTimer !== undefined && !this.progress.hasFailed) {
+    await this.flush().catch(() => undefined)
+    if (this.#syncTimer !== undefined && !this.hasFailed) {
       this.#isSyncDue = true
       await this.#sync()
     }

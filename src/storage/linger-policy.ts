@@ -23,23 +23,19 @@ export class LingerPolicy {
     return !isIdle && nowMs >= this.#pausedUntilMs
   }
 
-  /** Call when a write became unnecessary while it waited. */
-  cancelled(): void {
-    this.#reward()
+  /** Counts a wait as useful. Call when a write became unnecessary while it waited. */
+  reward(): void {
+    this.#pauseMs = PAUSE_MS_MIN
+    this.#credit = Math.min(CREDIT_MAX, this.#credit + 2)
   }
 
   /** Call when a wait has ended. It was useful if writes were still arriving after its first third. */
   waited(sinceMs: number, nowMs: number): void {
-    if (this.#lastWriteMs - sinceMs >= (nowMs - sinceMs) / 3) this.#reward()
+    if (this.#lastWriteMs - sinceMs >= (nowMs - sinceMs) / 3) this.reward()
     else if (this.#credit > 1) this.#credit--
     else {
       this.#pausedUntilMs = nowMs + this.#pauseMs
       this.#pauseMs = Math.min(PAUSE_MS_MAX, 2 * this.#pauseMs)
     }
-  }
-
-  #reward(): void {
-    this.#pauseMs = PAUSE_MS_MIN
-    this.#credit = Math.min(CREDIT_MAX, this.#credit + 2)
   }
 }

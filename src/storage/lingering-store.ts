@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { Store, StoreOperation } from '../../core/ports/storage/store.ts'
-import { StoreWrapper } from './commit-progress.ts'
+import { StoreWrapper } from './sequenced-store.ts'
 import { LingerPolicy } from './linger-policy.ts'
 import { mergeOperation } from './write-coalescer.ts'
 
@@ -47,7 +47,7 @@ export class LingeringStore extends StoreWrapper implements Store {
   constructor(store: Store, clock: Clock) {
     super(store)
     this.#clock = clock
-    store.onFailed(error => this.progress.fail(error))
+    store.onFailed(error => this.markFailed(error))
     store.onCommitted(upTo => {
       while ((this.#writes[0]?.underlying ?? Infinity) <= upTo) this.#writes.shift()
       this.#commit()
@@ -55,7 +55,7 @@ export class LingeringStore extends StoreWrapper implements Store {
   }
 
   append(batch: readonly StoreOperation[]): number {
-    const sequence = this.progress.append(batch.length)
+    const sequence = this.nextSequence(batch.length)
     const nowMs = this.#isWriting ? 0 : this.#clock.now()
     if (this.#isWriting || !this.#policy.mayWait(nowMs) || this.#overflows(batch)) {
       this.#write(sequence - 1, batch)
@@ -80,14 +80,14 @@ export class LingeringStore extends StoreWrapper implements Store {
   }
 
   deleteLazily(key: string, scope: string): void {
-    this.progress.assertOpen()
+    this.assertOpen()
     const earlier = this.#pending.get(key)
     mergeOperation(this.#pending, { type: 'del', key })
     if (earlier?.type === 'put' && !this.#pending.has(key)) {
       this.#pendingBytes -= earlier.value.length
       // With an earlier delete of the scope pending, the batch still waits for the write, or a crash could bring back only the older row.
       if (this.#lazyScopes.has(scope) || !this.#held.delete(earlier)) return
-      this.#policy.cancelled()
+      this.#policy.reward()
       this.#awaitTurnEnd()
     } else {
       this.#lazyScopes.add(scope)
@@ -96,7 +96,7 @@ export class LingeringStore extends StoreWrapper implements Store {
   }
 
   updateLazily(key: string, value: Uint8Array): void {
-    this.progress.assertOpen()
+    this.assertOpen()
     mergeOperation(this.#pending, { type: 'put', key, value })
     this.#writeSoon()
   }
@@ -156,7 +156,7 @@ export class LingeringStore extends StoreWrapper implements Store {
 
   /** Passes on the pending operations, which cover the batches up to `upTo`, and then `next`. */
   #write(upTo = this.appended, next?: readonly StoreOperation[]): void {
-    if (this.progress.hasFailed) return
+    if (this.hasFailed) return
     const after = (this.#oldestHeld?.sequence ?? upTo + 1) - 1
     if (this.#pending.size > 0 || this.#held.size > 0) {
       if (this.#pending.size > 0) this.#pass([...this.#pending.values()], after)
@@ -180,7 +180,7 @@ export class LingeringStore extends StoreWrapper implements Store {
 
   #commit(): void {
     const upTo = this.#writes[0]?.after ?? (this.#oldestHeld?.sequence ?? this.appended + 1) - 1
-    if (upTo > this.committed && !this.progress.hasFailed) this.progress.commit(upTo)
+    if (upTo > this.committed && !this.hasFailed) this.markCommitted(upTo)
   }
 
   override async flush(): Promise<void> {
@@ -189,7 +189,7 @@ export class LingeringStore extends StoreWrapper implements Store {
   }
 
   close(): Promise<void> {
-    this.progress.close()
+    this.markClosed()
     this.#write()
     return this.store.close()
   }

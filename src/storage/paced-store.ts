@@ -1,6 +1,6 @@
 import { limits } from '../../core/limits.ts'
 import type { Store, StoreOperation } from '../../core/ports/storage/store.ts'
-import { StoreWrapper } from './commit-progress.ts'
+import { StoreWrapper } from './sequenced-store.ts'
 
 type Batch = readonly StoreOperation[]
 
@@ -38,16 +38,16 @@ export class PacedStore extends StoreWrapper implements Store {
   ) {
     super(store)
     this.#budget = budget
-    this.progress.continueFrom(store)
+    this.continueFrom(store)
     store.onFailed(error => {
       this.#backlog = []
       this.#head = 0
-      this.progress.fail(error)
+      this.markFailed(error)
     })
     store.onCommitted(upTo => {
       this.#operations = this.#bytes = 0
       this.#passBacklog(() => this.#hasBudget)
-      this.progress.commit(upTo)
+      this.markCommitted(upTo)
     })
   }
 
@@ -60,7 +60,7 @@ export class PacedStore extends StoreWrapper implements Store {
   }
 
   append(batch: Batch): number {
-    const sequence = this.progress.append(batch.length)
+    const sequence = this.nextSequence(batch.length)
     if (this.isBacklogged) this.#backlog.push(batch)
     else if (this.#pass(batch) !== sequence) throw new Error('a write bypassed the paced store')
     return sequence
@@ -68,7 +68,7 @@ export class PacedStore extends StoreWrapper implements Store {
 
   appendLazily(makeBatch: () => Batch): number {
     if (!this.isBacklogged) return this.append(makeBatch())
-    const sequence = this.progress.append(1)
+    const sequence = this.nextSequence(1)
     this.#backlog.push(makeBatch)
     return sequence
   }
@@ -110,7 +110,7 @@ export class PacedStore extends StoreWrapper implements Store {
   }
 
   close(): Promise<void> {
-    this.progress.close()
+    this.markClosed()
     this.#passBacklog(() => true)
     this.#closed ??= this.store.close()
     return this.#closed

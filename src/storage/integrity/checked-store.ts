@@ -7,7 +7,7 @@ import type {
   StorePage,
   WriteTrailer,
 } from '../../../core/ports/storage/store.ts'
-import { StoreWrapper } from '../commit-progress.ts'
+import { StoreWrapper } from '../sequenced-store.ts'
 import { ALL_KEYS, includes, overlaps, pagesIn, rangeOfKey, rangeOfPrefix } from '../../../core/key-ranges.ts'
 import { DAMAGE_PREFIX, damageRow, isDamaged, parseDamageKey } from './row-kinds.ts'
 
@@ -42,12 +42,12 @@ export class CheckedStore extends StoreWrapper implements Store {
     super(disk)
     if (disk.openings !== undefined) this.openings = disk.openings
     this.#onDamage = onDamage
-    this.progress.continueFrom(disk)
+    this.continueFrom(disk)
     disk.onFailed(error => this.fail(error))
     disk.onCommitted(upTo => {
       for (; (this.#patches[0] ?? Infinity) <= upTo; this.#committedPatches++) this.#patches.shift()
       const sequence = upTo - this.#committedPatches
-      if (sequence > this.committed && !this.progress.hasFailed) this.progress.commit(sequence)
+      if (sequence > this.committed && !this.hasFailed) this.markCommitted(sequence)
     })
   }
 
@@ -94,7 +94,7 @@ export class CheckedStore extends StoreWrapper implements Store {
   }
 
   append(batch: readonly StoreOperation[]): number {
-    const sequence = this.progress.append(batch.length)
+    const sequence = this.nextSequence(batch.length)
     if (this.#written !== undefined) for (const { key } of batch) this.#written.add(key)
     this.store.append(batch)
     return sequence
@@ -177,12 +177,12 @@ export class CheckedStore extends StoreWrapper implements Store {
 
   fail(error: Error): void {
     this.#end()
-    this.progress.fail(error)
+    this.markFailed(error)
   }
 
   close(): Promise<void> {
     this.#end()
-    this.progress.close()
+    this.markClosed()
     return this.store.close()
   }
 

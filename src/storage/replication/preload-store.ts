@@ -1,5 +1,5 @@
 import type { Store, StoreFiles, StoreOperation } from '../../../core/ports/storage/store.ts'
-import { StoreWrapper } from '../commit-progress.ts'
+import { StoreWrapper } from '../sequenced-store.ts'
 import { positionOf, releasedPositionOf } from './replica.ts'
 import { ALL_KEYS, pagesIn } from '../../../core/key-ranges.ts'
 
@@ -38,7 +38,7 @@ export class PreloadStore extends StoreWrapper implements Store {
   }
 
   append(batch: readonly StoreOperation[]): number {
-    this.progress.append(batch.length)
+    this.nextSequence(batch.length)
     if (this.store === this.#clone) this.#batches.push(batch)
     return this.store.append(batch)
   }
@@ -47,7 +47,7 @@ export class PreloadStore extends StoreWrapper implements Store {
   async switchTo(replica: Store): Promise<void> {
     if ((await releasedPositionOf(replica)) !== this.#position) throw new Error('the replica has changed')
     await this.flush()
-    this.progress.assertOpen()
+    this.assertOpen()
     // Both stores number their batches from 1, so the sequences stay valid.
     for (const batch of this.#batches.splice(0)) replica.append(batch)
     this.#use(replica)
@@ -57,18 +57,18 @@ export class PreloadStore extends StoreWrapper implements Store {
   }
 
   close(): Promise<void> {
-    this.progress.close()
+    this.markClosed()
     return this.#deleteClone()
   }
 
   #use(store: Store): void {
     this.store = store
     store.onCommitted(upTo => {
-      if (this.store === store && upTo > this.committed) this.progress.commit(upTo)
+      if (this.store === store && upTo > this.committed) this.markCommitted(upTo)
     })
     store.files?.onDamage(damage => this.#onDamage(damage))
     store.onFailed(error => {
-      if (this.store === store) this.progress.fail(error)
+      if (this.store === store) this.markFailed(error)
     })
   }
 

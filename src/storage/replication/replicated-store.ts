@@ -1,5 +1,5 @@
 import type { Store, StoreOperation, StorePage } from '../../../core/ports/storage/store.ts'
-import { SequencedStore } from '../commit-progress.ts'
+import { StoreWrapper } from '../sequenced-store.ts'
 import { RETAINED_PREFIX } from '../store-retained-journal.ts'
 import { ChangeLog, type ChangeLogOptions } from './change-log.ts'
 import { PositionRecord } from './position-record.ts'
@@ -36,11 +36,10 @@ const NO_CHANGE: StoreOperation = { type: 'del', key: 'sequence-marker' }
  * A change is passed on only after its local commit. A replica could otherwise get ahead, and after a crash an intact disk would look like
  * an outdated one (PROTOCOL 16.15).
  */
-export class ReplicatedStore extends SequencedStore implements Store {
+export class ReplicatedStore extends StoreWrapper implements Store {
   changeLog: ChangeLog | undefined
   /** Set by `openChangeLog` with `keepsPosition`, which is for a node's own store. */
   position: PositionRecord | undefined
-  readonly #store: Store
   #target: ReplicationTarget | undefined
   #gathering: Map<string, StoreOperation> | undefined
   /** Sequence of the last batch before the changes now being gathered. */
@@ -53,15 +52,14 @@ export class ReplicatedStore extends SequencedStore implements Store {
 
   /** `store` must not have been appended to yet. */
   constructor(store: Store) {
-    super()
-    this.#store = store
+    super(store)
     store.onCommitted(() => this.settle())
-    store.onFailed(error => this.progress.fail(error))
+    store.onFailed(error => this.markFailed(error))
   }
 
   /** Call before the first write. Without a change log, every start compares all rows with the replica. */
   async openChangeLog(options: ChangeLogOptions & { readonly keepsPosition?: boolean }): Promise<void> {
-    const store = this.#store
+    const { store } = this
     if (store.openings === undefined || store.addWriteTrailer === undefined) return
     const log = await ChangeLog.load(store, store.openings, options)
     if (options.keepsPosition === true) this.position = await PositionRecord.load(store, log)
@@ -89,12 +87,12 @@ export class ReplicatedStore extends SequencedStore implements Store {
 
   /** Advances `committed`. Call whenever `ReplicationTarget.confirmed` may have changed. */
   settle(): void {
-    const { committed } = this.#store
+    const { committed } = this.store
     this.#release(committed)
     if (this.#target?.takesGroup === true) this.#passGathered()
     const passed = this.#gathering === undefined ? committed : this.#passed
     const upTo = Math.min(committed, passed, this.#target?.confirmed ?? committed)
-    if (upTo > this.progress.committed && !this.progress.hasFailed) this.progress.commit(upTo)
+    if (upTo > this.committed && !this.hasFailed) this.markCommitted(upTo)
   }
 
   /** Passes all changes to the target as one group, even those that are not committed locally. */
@@ -119,15 +117,14 @@ export class ReplicatedStore extends SequencedStore implements Store {
 
   /** The underlying local store, whose reads do not wait for replicas. */
   get own(): Pick<Store, 'getMany' | 'page' | 'flush'> {
-    return this.#store
+    return this.store
   }
 
   append(batch: readonly StoreOperation[]): number {
     const replicated = batch.filter(({ key }) => isReplicated(key))
     for (const { key } of replicated) this.changeLog?.note(key)
-    const sequence = this.#store.append(batch)
-    if (this.progress.append(batch.length) !== sequence)
-      throw new Error('a write bypassed the replicated store')
+    const sequence = this.store.append(batch)
+    if (this.nextSequence(batch.length) !== sequence) throw new Error('a write bypassed the replicated store')
     if (this.#target === undefined || replicated.length === 0) return sequence
     this.#held.push({ number: sequence, operations: replicated })
     return sequence
@@ -142,30 +139,26 @@ export class ReplicatedStore extends SequencedStore implements Store {
     for (const operation of operations) this.#gathering.set(operation.key, operation)
   }
 
-  async get(key: string): Promise<Uint8Array | undefined> {
-    const value = await this.#store.get(key)
-    if (isReplicated(key)) await this.progress.reach(this.#store.committed)
+  override async get(key: string): Promise<Uint8Array | undefined> {
+    const value = await this.store.get(key)
+    if (isReplicated(key)) await this.reach(this.store.committed)
     return value
   }
 
-  getSync(key: string): Uint8Array | undefined {
-    return this.#store.getSync(key)
-  }
-
-  async getMany(keys: readonly string[]): Promise<readonly (Uint8Array | undefined)[]> {
-    const values = await this.#store.getMany(keys)
-    if (keys.some(isReplicated)) await this.progress.reach(this.#store.committed)
+  override async getMany(keys: readonly string[]): Promise<readonly (Uint8Array | undefined)[]> {
+    const values = await this.store.getMany(keys)
+    if (keys.some(isReplicated)) await this.reach(this.store.committed)
     return values
   }
 
-  async page(from: string, to: string, max: number): Promise<StorePage> {
-    const entries = await this.#store.page(from, to, max)
-    if (isReplicated(from)) await this.progress.reach(this.#store.committed)
+  override async page(from: string, to: string, max: number): Promise<StorePage> {
+    const entries = await this.store.page(from, to, max)
+    if (isReplicated(from)) await this.reach(this.store.committed)
     return entries
   }
 
   get #isWritable(): boolean {
-    return this.#closed === undefined && !this.progress.hasFailed
+    return this.#closed === undefined && !this.hasFailed
   }
 
   /** Closes without waiting for replicas; unconfirmed batches may be on the local disk only. */
@@ -173,8 +166,8 @@ export class ReplicatedStore extends SequencedStore implements Store {
     this.position?.end(this.appended)
     const row = this.position?.takeWrite()
     if (row !== undefined && this.#isWritable) this.append([row])
-    this.progress.close()
-    this.#closed ??= this.#store.close()
+    this.markClosed()
+    this.#closed ??= this.store.close()
     return this.#closed
   }
 }

@@ -7,12 +7,12 @@ interface FlushWaiter {
 }
 
 /**
- * Tracks the appended and committed sequence numbers of a `Store`, and the callers waiting for a commit.
+ * Base class of the stores. Tracks the appended and committed sequence numbers, and the callers waiting for a commit.
  *
- * Invariant: `committed` ≤ `appended`, and both only rise. No batch is accepted after a failure or `close`, and none is
+ * Invariant: `committed` ≤ `appended`, and both only rise. No batch is accepted after a failure or `markClosed`, and none is
  * committed after a failure.
  */
-export class CommitProgress {
+export abstract class SequencedStore {
   #appended = 0
   #committed = 0
   #failure: Error | undefined
@@ -30,12 +30,12 @@ export class CommitProgress {
   }
 
   /** Continues the sequence numbers of a wrapped store that has already been written to. */
-  continueFrom({ appended, committed }: Pick<CommitProgress, 'appended' | 'committed'>): void {
+  protected continueFrom({ appended, committed }: Store): void {
     this.#appended = appended
     this.#committed = committed
   }
 
-  get hasFailed(): boolean {
+  protected get hasFailed(): boolean {
     return this.#failure !== undefined
   }
 
@@ -51,18 +51,18 @@ export class CommitProgress {
    * Assigns the next sequence number to a batch of `length` operations. Throws if the batch is empty, or if the store has failed
    * (STORE_FAILED) or is closed.
    */
-  append(length: number): number {
+  protected nextSequence(length: number): number {
     this.assertOpen()
     if (this.#failure !== undefined) throw this.#failure
     if (length === 0) throw new Error('a batch must not be empty')
     return ++this.#appended
   }
 
-  assertOpen(): void {
+  protected assertOpen(): void {
     if (this.#isClosed) throw new Error('the store is closed')
   }
 
-  commit(upTo: number): void {
+  protected markCommitted(upTo: number): void {
     if (upTo <= this.#committed || upTo > this.#appended || this.#failure !== undefined) {
       throw new Error(`cannot commit ${upTo}: ${this.#committed} of ${this.#appended} are committed`)
     }
@@ -75,7 +75,7 @@ export class CommitProgress {
   }
 
   /** Rejects all waiters and notifies the failure listeners. Only the first failure is reported. */
-  fail(error: Error): void {
+  protected markFailed(error: Error): void {
     if (this.#failure !== undefined) return
     this.#failure = error
     const waiting = this.#waiters
@@ -89,40 +89,15 @@ export class CommitProgress {
   }
 
   /** Resolves when the batch with this sequence is committed; rejects if the store has failed or fails first. */
-  reach(sequence: number): Promise<void> {
+  protected reach(sequence: number): Promise<void> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure)
     if (sequence <= this.#committed) return Promise.resolve()
     return new Promise((resolve, reject) => this.#waiters.push({ sequence, resolve, reject }))
   }
 
   /** Refuses further batches; those already appended may still be committed. */
-  close(): void {
+  protected markClosed(): void {
     this.#isClosed = true
-  }
-}
-
-/** Base class of the stores: implements the members of `Store` that only delegate to its `CommitProgress`. */
-export abstract class SequencedStore {
-  protected readonly progress = new CommitProgress()
-
-  get appended(): number {
-    return this.progress.appended
-  }
-
-  get committed(): number {
-    return this.progress.committed
-  }
-
-  onCommitted(listener: (upTo: number) => void): void {
-    this.progress.onCommitted(listener)
-  }
-
-  onFailed(listener: (error: Error) => void): void {
-    this.progress.onFailed(listener)
-  }
-
-  flush(): Promise<void> {
-    return this.progress.flush()
   }
 }
 
