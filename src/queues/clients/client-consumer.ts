@@ -13,10 +13,12 @@ import { reason } from '../../mqtt/reason-codes.ts'
 import type { Session } from '../../mqtt/session/session.ts'
 import type { SessionClient } from '../../mqtt/session/session-client.ts'
 import { encodeUserProperty } from '../../mqtt/wire/properties.ts'
-import { OFFSET_PROPERTY } from './queue-subscribe.ts'
 import { ackProperties, messageIdOf } from './queue-publish.ts'
 import { SessionDeliveries, type DeliveryOwner } from './session-deliveries.ts'
 import type { QueueConnections } from '../consumers/queue-connections.ts'
+
+/** The user property with a reader's start offset. Delivered messages carry it too, so that a reader can resume. */
+export const OFFSET_PROPERTY = 'stream-offset'
 
 /**
  * A client's subscription to a queue. Its unacknowledged messages belong to the queue and return there when the

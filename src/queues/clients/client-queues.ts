@@ -1,15 +1,28 @@
 /** The MQTT layer's port to durable queues. It attaches a consumer for each permitted queue subscription of a connected client. */
 import type { ClientId } from '../../../core/ids.ts'
-import { aclTopicOf, parseQueueFilter, queueNameOf } from '../../../core/queues/queue-names.ts'
+import {
+  aclTopicOf,
+  isQueueFilter,
+  isStreamFilter,
+  parseQueueFilter,
+  queueNameOf,
+  withOption,
+  withoutOption,
+} from '../../../core/queues/queue-names.ts'
 import type { QueuePort } from '../../mqtt/queue-port.ts'
+import { reason } from '../../mqtt/reason-codes.ts'
 import type { Session } from '../../mqtt/session/session.ts'
 import type { SessionClient } from '../../mqtt/session/session-client.ts'
-import { ClientConsumer } from './client-consumer.ts'
+import type { RequestedSubscription, SubscribePacket } from '../../mqtt/wire/control-decoder.ts'
+import { packetType } from '../../mqtt/wire/packet-types.ts'
+import { userPropertiesNamed } from '../../mqtt/wire/properties.ts'
+import { ClientConsumer, OFFSET_PROPERTY } from './client-consumer.ts'
 import { handleTopicAck } from './queue-publish.ts'
 import { QueueSession } from '../partition/queue-session.ts'
-import { refusalOf, storedForm, unsubscribe } from './queue-subscribe.ts'
 import type { QueueConnections } from '../consumers/queue-connections.ts'
 import type { QueueRecords } from '../queue-records.ts'
+
+const GROUP_PROPERTY = 'consumer-group'
 
 interface ClientQueuesPorts {
   readonly declarations: QueueRecords
@@ -20,11 +33,8 @@ interface ClientQueuesPorts {
 }
 
 export class ClientQueues implements QueuePort {
-  readonly storedForm = storedForm
-  readonly unsubscribe = unsubscribe
   readonly intercept: QueuePort['intercept'] = (...args) =>
     handleTopicAck(this.#ports.declarations, this.#ports.connector, ...args)
-  readonly refusalOf: QueuePort['refusalOf'] = (...args) => refusalOf(this.#ports.declarations, ...args)
   readonly #ports: ClientQueuesPorts
   /** The attached consumers, by client id and then by stored filter. */
   readonly #active = new Map<ClientId, Map<string, ClientConsumer>>()
@@ -49,6 +59,46 @@ export class ClientQueues implements QueuePort {
   isDisowned(clientId: ClientId): boolean {
     const session = this.#ports.sessionOf(clientId)
     return session instanceof QueueSession && session.isDisowned
+  }
+
+  storedForm({ subscriptions, properties }: SubscribePacket): readonly RequestedSubscription[] {
+    return subscriptions.map(requested => {
+      const { topic } = requested
+      if (!isQueueFilter(topic)) return requested
+      const name = isStreamFilter(topic) ? OFFSET_PROPERTY : GROUP_PROPERTY
+      const values = userPropertiesNamed(name, properties, packetType.subscribe)
+      // Several values are joined into an invalid one, so that the subscription is refused.
+      return values.length === 0 ? requested : { ...requested, topic: withOption(topic, values.join(' ')) }
+    })
+  }
+
+  unsubscribe({ subscriptions }: Session, filter: string, kept?: string): boolean {
+    if (!isQueueFilter(filter)) return false
+    const base = withoutOption(filter)
+    for (const [text] of subscriptions)
+      if (text !== kept && withoutOption(text) === base) return subscriptions.remove(text)
+    return false
+  }
+
+  /** QoS 0 is refused: deliveries must be acknowledged. */
+  refusalOf(
+    session: Session,
+    version: number,
+    { topic, qos, nl }: RequestedSubscription,
+  ): number | undefined {
+    const wanted = parseQueueFilter(topic)
+    const queue = wanted && this.#ports.declarations.get(wanted.name)
+    if (wanted === undefined || queue === undefined) return reason.topicFilterInvalid
+    if (queue.connector !== undefined) return reason.notAuthorized
+    if (wanted.filter !== undefined && !queue.filters.includes(wanted.filter))
+      return reason.topicFilterInvalid
+    // An MQTT 3.1.1 message cannot carry the id needed to acknowledge it by topic.
+    const cannotAcknowledge = queue.ackTopics === true && wanted.sinceMs === undefined && version < 5
+    if (qos === 0 || nl || cannotAcknowledge) return reason.implementationSpecificError
+    if (!session.mayRead(aclTopicOf(queue.name))) return reason.notAuthorized
+    return session.subscriptions.get(topic) !== undefined || session.subscriptions.hasRoomFor(topic)
+      ? undefined
+      : reason.quotaExceeded
   }
 
   holdConsumers({ clientId, client }: Session): () => void {
