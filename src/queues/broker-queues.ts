@@ -22,11 +22,13 @@ import type {
   QueueUpdateRefusal,
   RedriveResult,
 } from '../../core/ports/queues.ts'
+import type { RemoteIndex } from '../../core/ports/routing.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
+import { within } from '../../core/promises.ts'
 import type { Publication } from '../../core/publication.ts'
 import { isDelay, SECOND_DELAY_CONNECTOR } from '../../core/queues/delay-queue.ts'
-import { queueClientId, queueNameOf } from '../../core/queues/queue-names.ts'
-import { sumCounters } from '../../core/queues/queue-partitions.ts'
+import { queueClientId, queueNameOf, queuePrefix } from '../../core/queues/queue-names.ts'
+import { partitionRoute, sumCounters } from '../../core/queues/queue-partitions.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import type { MqttServices } from '../mqtt/mqtt-services.ts'
 import type { MqttBroker } from '../mqtt/mqtt-broker.ts'
@@ -45,7 +47,6 @@ import { queueMetrics } from './queue-metrics.ts'
 import { updatedDeclaration } from './queue-update.ts'
 import { PartitionBalancer } from './placement/partition-balancer.ts'
 import { ReclaimWatch } from './placement/reclaim-watch.ts'
-import { hasRoutesTo, type PartitionRoutesPorts } from './placement/partition-routes.ts'
 import { sources, type PublishSource } from '../mqtt/publish-origin.ts'
 
 const CHECK_INTERVAL_MS = 1000
@@ -60,8 +61,9 @@ interface QueuePorts extends CoordinationContext {
   readonly mqtt: () => MqttBroker
   readonly barrier: MqttServices['barrier']
   readonly configured: readonly QueueOptions[]
-  readonly routing: Pick<ResizerPorts, 'router' | 'local' | 'remote' | 'forwarder' | 'offlineIncarnations'> &
-    Pick<PartitionRoutesPorts, 'remote'>
+  readonly routing: Pick<ResizerPorts, 'router' | 'local' | 'forwarder' | 'offlineIncarnations'> & {
+    readonly remote: RemoteIndex
+  }
 }
 
 export class BrokerQueues implements QueueControl, Feature {
@@ -140,24 +142,16 @@ export class BrokerQueues implements QueueControl, Feature {
   }
 
   /** Loads the declarations. Rejects with COORDINATION_UNAVAILABLE. */
-  load(): Promise<void> {
+  async load(): Promise<void> {
     const mqtt = this.#ports.mqtt()
     this.#sessions = mqtt.sessions.held
-    return new Promise((resolve, reject) => {
-      const timer = this.#ports.clock.schedule(LOAD_TIMEOUT_MS, () =>
-        reject(
-          new GrapevineError(
-            'COORDINATION_UNAVAILABLE',
-            'could not read the queue declarations from the coordination store; check that it is reachable, then start the node again',
-          ),
-        ),
-      )
-      this.#onLoaded = () => {
-        timer.cancel()
-        resolve()
-      }
-      this.records.start(ownDeclarations(mqtt))
-    })
+    const loaded = new Promise<true>(resolve => (this.#onLoaded = () => resolve(true)))
+    this.records.start(ownDeclarations(mqtt))
+    if (await within(this.#ports.clock, LOAD_TIMEOUT_MS, loaded)) return
+    throw new GrapevineError(
+      'COORDINATION_UNAVAILABLE',
+      'could not read the queue declarations from the coordination store; check that it is reachable, then start the node again',
+    )
   }
 
   /** Declares the configured queues and starts the periodic checks. */
@@ -229,15 +223,11 @@ export class BrokerQueues implements QueueControl, Feature {
     })
     const reclaims = new ReclaimWatch({
       nodeId,
-      epoch: () => coordinator.epoch.current,
-      members: () => coordinator.members,
+      coordinator,
       partitions: () =>
         [...this.records.parts.keys()].flatMap(name => mqtt.sessions.held.get(queueClientId(name)) ?? []),
       recordOf: clientId => this.#recordOf(clientId),
-      surrender: clientId => {
-        coordinator.ownership.claims.surrender([clientId])
-        this.#changed()
-      },
+      onSurrendered: () => this.#changed(),
     })
     this.#checkTimer = clock.repeat(CHECK_INTERVAL_MS, () => {
       this.#declareMissing()
@@ -253,15 +243,26 @@ export class BrokerQueues implements QueueControl, Feature {
     return this.#resizer?.isReady() ?? false
   }
 
-  /** Resolves to true if the queue is declared, and this node routes messages to all its partitions. */
+  /** Resolves to true if the queue is declared, and this node routes messages to all its current partitions. */
   async isRouted(name: string): Promise<boolean> {
     const queue = this.records.get(name)
     if (queue === undefined) return false
-    return hasRoutesTo(queue, {
-      remote: this.#ports.routing.remote,
-      sessionOf: clientId => (this.clients.isDisowned(clientId) ? undefined : this.#sessions?.get(clientId)),
-      ownerOf: clientId => this.#ownerOf(clientId),
-    })
+    const { remote } = this.#ports.routing
+    const topic = `${queuePrefix(name)}any`
+    for (const partition of this.records.partsOf(name)) {
+      if (partition.part !== undefined && partition.part.resizeNumber !== (queue.resizeNumber ?? 0)) continue
+      const clientId = queueClientId(partition.name)
+      const session = this.clients.isDisowned(clientId) ? undefined : this.#sessions?.get(clientId)
+      // A partition that was restored from disk stores messages even before it is opened.
+      if (session?.subscriptions.get(`${queuePrefix(name)}#`) !== undefined) continue
+      const route = partitionRoute(partition)
+      if (remote.matchParts(topic).some(({ group }) => group === route)) continue
+      // These nodes are sent the queue's messages, but perhaps for a consumer group, or only because their interest is unknown.
+      const targets = [...(route === undefined ? remote.match(topic) : remote.unknownNodes)]
+      const owner = targets.length === 0 ? undefined : await this.#ownerOf(clientId).catch(() => undefined)
+      if (owner === undefined || !targets.includes(owner)) return false
+    }
+    return true
   }
 
   stop(): void {

@@ -172,7 +172,7 @@ export class OwnedQueues {
       this.#orphans.close(name)
       if (isOver) sessions.held.endOwned(session, 'anew')
       else if (sessions.isDraining && !sessions.drainKeepsSessions) this.#detach(name, session)
-      else if (!session.isClaimed) this.#claim(name)
+      else if (!session.isClaimed) void this.#claim(name)
       else if (open !== undefined && this.#open.get(name) === open) this.#update(open, declaration)
       else if (!this.#open.has(name) && !this.#leaving.has(name)) this.#serve(session, declaration)
     }
@@ -182,7 +182,7 @@ export class OwnedQueues {
       const isFirst = this.#isPreferredOwner(part)
       if (!isFirst && this.#lookedUp.has(part.name)) continue
       this.#lookedUp.add(part.name)
-      this.#claim(part.name, isFirst)
+      void this.#claim(part.name, isFirst)
     }
   }
 
@@ -201,16 +201,10 @@ export class OwnedQueues {
     this.reconcile()
   }
 
-  #claim(name: string, isFirst = true): void {
+  /** Claims a partition that this node owns or, if `isFirst`, that has no owner. An offline owner keeps it. */
+  async #claim(name: string, isFirst = true): Promise<void> {
     if (this.#claiming.has(name)) return
     this.#claiming.add(name)
-    void this.#tryClaim(name, isFirst).finally(() => {
-      this.#claiming.delete(name)
-    })
-  }
-
-  /** Claims a partition that this node owns or, if `isFirst`, that has no owner. An offline owner keeps it. */
-  async #tryClaim(name: string, isFirst: boolean): Promise<void> {
     const { sessions, ownerOf, nodeId } = this.#ports
     const clientId = queueClientId(name)
     try {
@@ -221,6 +215,8 @@ export class OwnedQueues {
     } catch {
       // The coordination store is unavailable; the next round retries.
       this.#lookedUp.delete(name)
+    } finally {
+      this.#claiming.delete(name)
     }
   }
 

@@ -4,19 +4,18 @@
  * A node with an empty data directory does not wait for the nodes that are down, so it may create a partition that one of them holds. If
  * that node returns with the higher token, it reclaims the record without telling anyone, and both would serve the partition.
  */
+import type { Coordinator } from '../../../coordination/coordinator.ts'
 import type { StoredOwnership } from '../../../coordination/records/session-record.ts'
 import { compareTokens, type ClientId, type NodeId } from '../../../core/ids.ts'
-import type { Member } from '../../../core/ports/membership.ts'
 import type { Session } from '../../mqtt/session/session.ts'
 
 interface ReclaimWatchPorts {
   readonly nodeId: NodeId
-  readonly epoch: () => number
-  readonly members: () => readonly Pick<Member, 'incarnation' | 'claimedEpoch'>[]
+  readonly coordinator: Coordinator
   /** The local sessions of all declared partitions. */
   readonly partitions: () => readonly Session[]
   readonly recordOf: (clientId: ClientId) => Promise<StoredOwnership | undefined>
-  readonly surrender: (clientId: ClientId) => void
+  readonly onSurrendered: () => void
 }
 
 export class ReclaimWatch {
@@ -30,9 +29,9 @@ export class ReclaimWatch {
 
   /** Reads the records of the partitions from earlier epochs whenever a further member has reclaimed its sessions. Call periodically. */
   check(): void {
-    const { members, partitions } = this.#ports
-    const epoch = this.#ports.epoch()
-    const reclaimed = members().filter(({ claimedEpoch }) => claimedEpoch === epoch)
+    const { coordinator, partitions } = this.#ports
+    const epoch = coordinator.epoch.current
+    const reclaimed = coordinator.members.filter(({ claimedEpoch }) => claimedEpoch === epoch)
     const state = [epoch, ...reclaimed.map(({ incarnation }) => incarnation)].join()
     if (state === this.#checked) return
     this.#checked = state
@@ -42,10 +41,12 @@ export class ReclaimWatch {
   }
 
   async #verify(session: Session): Promise<void> {
-    const { nodeId, recordOf, partitions, surrender } = this.#ports
+    const { nodeId, coordinator, recordOf, partitions, onSurrendered } = this.#ports
     const record = await recordOf(session.clientId)
     if (record?.how !== 'reclaimed' || record.node === nodeId) return
     const isHeld = partitions().includes(session) && session.isClaimed && session.departure === undefined
-    if (isHeld && compareTokens(record.token, session.token) > 0) surrender(session.clientId)
+    if (!isHeld || compareTokens(record.token, session.token) <= 0) return
+    coordinator.ownership.claims.surrender([session.clientId])
+    onSurrendered()
   }
 }
