@@ -46,7 +46,7 @@ export class QueueChannel {
   constructor(ports: QueueChannelPorts) {
     this.#ports = ports
     ports.channel.onBytes(QUEUE_BYTE, (from, bytes) => {
-      const frames = decodeAll(bytes)
+      const frames = new ByteReader(bytes).readAll(reader => reader.list(readMessage))
       for (const frame of frames ?? []) this.#onFrame(from.nodeId, frame)
       return frames !== undefined
     })
@@ -107,29 +107,21 @@ function headOf({ publication: { payload: _, properties, ...rest }, ...frame }: 
   return { frame, publication: { ...rest, propertiesBytes: properties?.length ?? 0 } }
 }
 
-/** Decodes the messages of a frame, given without its leading byte. Returns undefined if they are malformed. */
-function decodeAll(bytes: Uint8Array): readonly QueueFrame[] | undefined {
-  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-  return new ByteReader(buffer).readAll(reader => reader.list(readMessage))
-}
-
 function readMessage(reader: ByteReader): QueueFrame {
-  return decode(reader.raw(reader.uint32()) as Buffer) ?? malformed()
-}
-
-function decode(buffer: Buffer): QueueFrame | undefined {
-  if (buffer.length < LENGTH_BYTES) return undefined
+  const bytes = reader.raw(reader.uint32())
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  if (buffer.length < LENGTH_BYTES) return malformed()
   const headEnd = LENGTH_BYTES + buffer.readUInt32BE(0)
   let head: Partial<Head>
   try {
     head = headFormat.fromJson(JSON.parse(buffer.toString('utf8', LENGTH_BYTES, headEnd)) as object)
   } catch {
-    return undefined
+    return malformed()
   }
   const { frame, publication } = head
-  if (!frame) return undefined
+  if (!frame) return malformed()
   if (frame.type !== 'give') return frame
-  if (publication === undefined) return undefined
+  if (publication === undefined) return malformed()
   const { propertiesBytes, ...rest } = publication
   // Copy, because a view would keep the whole network chunk in memory.
   const content = Uint8Array.from(buffer.subarray(headEnd))
