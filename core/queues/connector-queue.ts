@@ -14,11 +14,8 @@ const MAPPING_KEYS = ['where', 'payload', 'columns', 'key', 'format']
 const STORED_TYPE_SUFFIXES = /\+(mapped|message)/g
 
 export function hasMapping(connector: ConnectorDefinition): boolean {
-  return hasAny(connector, MAPPING_KEYS) || (connector.type === 'kafka' && hasAny(connector, ['topics']))
-}
-
-function hasAny(fields: object, keys: readonly string[]): boolean {
-  return keys.some(key => (fields as Record<string, unknown>)[key] !== undefined)
+  const keys = connector.type === 'kafka' ? [...MAPPING_KEYS, 'topics'] : MAPPING_KEYS
+  return Object.entries(connector).some(([key, value]) => keys.includes(key) && value !== undefined)
 }
 
 export function fromStoredConnector(stored: ConnectorDefinition): ConnectorDefinition {

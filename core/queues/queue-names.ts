@@ -5,6 +5,7 @@
  * `acme:orders` is the queue `orders` of the tenant `acme`.
  */
 import type { ClientId } from '../ids.ts'
+import type { QueueOptions } from '../ports/queues.ts'
 import { fullTopic, isTenantName, localTopic, tenantOfName } from '../directory/tenant-names.ts'
 
 const PREFIX = '$queue/'
@@ -83,13 +84,7 @@ export function queueFeeds(name: string): readonly string[] {
 }
 
 /** Returns the filters that the queue subscribes to. A tenant's queue declares them with local names. */
-export function routedFilters({
-  name,
-  filters,
-}: {
-  readonly name: string
-  readonly filters: readonly string[]
-}): readonly string[] {
+export function routedFilters({ name, filters }: Pick<QueueOptions, 'name' | 'filters'>): readonly string[] {
   const tenant = tenantOfName(name)
   return tenant === undefined ? filters : filters.map(filter => fullTopic(tenant, filter))
 }

@@ -11,15 +11,9 @@ export function unconsumedQueues(
   partitions: readonly PartitionBacklog[],
 ): Set<string> {
   const deadLetterQueues = new Set(declared.map(({ deadLetters }) => deadLetters))
-  const withBacklog = new Set(
-    partitions
-      .filter(({ messages, consumers }) => messages > 0 && consumers.every(({ isSilent }) => isSilent))
-      .map(({ name }) => name),
-  )
-  return new Set(
-    declared
-      .filter(({ name, connector }) => connector === undefined && !deadLetterQueues.has(name))
-      .map(({ name }) => name)
-      .filter(name => withBacklog.has(name)),
-  )
+  const stalled = new Set<string>()
+  for (const { name, messages, consumers } of partitions)
+    if (messages > 0 && consumers.every(({ isSilent }) => isSilent)) stalled.add(name)
+  const names = declared.filter(({ connector }) => connector === undefined).map(({ name }) => name)
+  return new Set(names.filter(name => stalled.has(name) && !deadLetterQueues.has(name)))
 }
