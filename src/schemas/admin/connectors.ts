@@ -127,6 +127,7 @@ export const CONNECTOR_COUNTERS = z.object(countersShape).keyof().options
 const params = z.strictObject({ name: connectorName })
 /** Long, because the node first queries the other nodes or connects to the destination. */
 const timeoutMs = 30_000
+const clusterWide = { scope: 'cluster', params, timeoutMs } as const
 
 export const connectorOps = {
   list: operation('GET /api/v1/connectors', {
@@ -144,19 +145,15 @@ export const connectorOps = {
   }),
   show: operation('GET /api/v1/connectors/:name', {
     summary: 'The definition and status of a connector',
-    scope: 'cluster',
-    params,
+    ...clusterWide,
     response: connectorViewSchema,
-    timeoutMs,
   }),
   apply: operation('PUT /api/v1/connectors/:name', {
     summary:
       'Create a connector, or replace its definition and keep its backlog; responds once every node routes to it',
-    scope: 'cluster',
-    params,
+    ...clusterWide,
     body: applySchema,
     response: appliedSchema,
-    timeoutMs,
   }),
   test: operation('POST /api/v1/connectors/:name/test', {
     summary: 'Connect to the destination from this node, without sending a message',
@@ -171,10 +168,8 @@ export const connectorOps = {
   }),
   resync: operation('POST /api/v1/connectors/:name/resync', {
     summary: 'Send the retained messages that match a bridge or link again',
-    scope: 'cluster',
-    params,
+    ...clusterWide,
     response: resyncSchema,
-    timeoutMs,
   }),
   resyncHere: operation('POST /api/v1/connectors/:name/resync/here', {
     summary: 'Resync only the partitions that this node or worker owns',
@@ -184,11 +179,9 @@ export const connectorOps = {
   }),
   cancel: operation('POST /api/v1/connectors/:name/cancel', {
     summary: 'Cancel the delayed messages whose topic matches a filter',
-    scope: 'cluster',
-    params,
+    ...clusterWide,
     body: cancelSchema,
     response: cancelledSchema,
-    timeoutMs,
   }),
   cancelHere: operation('POST /api/v1/connectors/:name/cancel/here', {
     summary: 'Cancel delayed messages only if this node or worker owns the connector',
