@@ -7,6 +7,7 @@
  * the log. A Bloom filter rebuild or a queue overflow suspends this invariant until the next snapshot is stored. After a failed write, the
  * writer deletes its records and starts again with a new snapshot.
  */
+import { batches } from '../../core/collections/batches.ts'
 import { limits } from '../../core/limits.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type {
@@ -378,21 +379,15 @@ function segmentRecords(generation: number, segments: readonly Segment[]): Map<n
   const buffer = new ByteWriter()
   for (const segment of segments) {
     const name = segmentName(generation, segment.index)
-    const [record] = splitValue(name, encodeSegments([segment], 0, buffer).frame)
-    if (record !== undefined) records.set(segment.index, record)
+    for (const frame of encodeSegments([segment], buffer))
+      records.set(segment.index, splitValue(name, frame)[0] as InterestRecord)
   }
   return records
 }
 
 function patternRecords(set: number, patterns: readonly Pattern[]): PatternRecords<InterestRecord> {
-  const records: InterestRecord[] = []
-  let values = 0
-  for (let next = 0; next < patterns.length;) {
-    const part = encodePatterns(patterns, next)
-    next = part.next
-    records.push(...splitValue(patternsName(set, values++), part.frame))
-  }
-  return { set, values, records }
+  const values = Array.from(encodePatterns(patterns), (frame, at) => splitValue(patternsName(set, at), frame))
+  return { set, values: values.length, records: values.flat() }
 }
 
 function kept({ name, value }: InterestRecord): KeptRecord {
@@ -400,21 +395,7 @@ function kept({ name, value }: InterestRecord): KeptRecord {
 }
 
 /** Splits changes, in order, into writes that respect the size limits. */
-function inWrites(changes: readonly InterestRecordChange[]): (readonly InterestRecordChange[])[] {
-  const writes: InterestRecordChange[][] = []
-  let bytes = Infinity
-  for (const change of changes) {
-    const last = writes[writes.length - 1]
-    const size = change.value?.length ?? 0
-    bytes += size
-    if (
-      last === undefined ||
-      bytes > limits.routeWriteBytesMax ||
-      last.length >= limits.routeWriteChangesMax
-    ) {
-      writes.push([change])
-      bytes = size
-    } else last.push(change)
-  }
-  return writes
+function inWrites(changes: readonly InterestRecordChange[]): Iterable<InterestRecordChange[]> {
+  const { routeWriteChangesMax, routeWriteBytesMax } = limits
+  return batches(changes, routeWriteChangesMax, routeWriteBytesMax, ({ value }) => value?.length ?? 0)
 }

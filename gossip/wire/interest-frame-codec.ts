@@ -11,6 +11,8 @@ import { decodeSegments, encodeSegment, SEGMENTS_MAX, type Segment } from './seg
 /** Target size of a repair frame. A patterns frame may exceed it by up to one pattern. */
 const PART_BYTES_MAX = 60 * 1024
 const SEGMENT_BYTES_MAX = 5 + SEGMENT_POSITIONS / 8
+/** The count of segments or patterns follows the version and the type. */
+const COUNT_OFFSET = 2
 
 /** Counts and checksums of a node's interest at `sequence`. */
 export type InterestSummary = ValueOf<typeof summaryLayout>
@@ -114,36 +116,31 @@ export function encodeRepairEnd(): Uint8Array {
   return begin('repair-end').bytes()
 }
 
-/** Encodes segments from index `from` while another is sure to fit. `next` is the index of the first one not encoded. */
-export function encodeSegments(
+/** Lazily encodes segments, filling each frame while another segment is sure to fit. Each frame overwrites the previous one in `buffer`. */
+export function* encodeSegments(
   segments: readonly Segment[],
-  from: number,
-  reused?: ByteWriter,
-): { frame: Uint8Array; next: number } {
-  const writer = begin('segments', reused)
-  const countAt = writer.length
-  writer.uint32(0)
-  let next = from
-  while (next < segments.length && writer.length + SEGMENT_BYTES_MAX <= PART_BYTES_MAX) {
-    encodeSegment(writer, segments[next++] as Segment)
+  buffer = new ByteWriter(),
+): Generator<Uint8Array, void> {
+  for (let next = 0; next < segments.length;) {
+    const writer = begin('segments', buffer).uint32(0)
+    const first = next
+    while (next < segments.length && writer.length + SEGMENT_BYTES_MAX <= PART_BYTES_MAX)
+      encodeSegment(writer, segments[next++] as Segment)
+    writer.patch(COUNT_OFFSET, next - first, 4)
+    yield writer.bytes()
   }
-  writer.patch(countAt, next - from, 4)
-  return { frame: writer.bytes(), next }
 }
 
-/** Encodes patterns from index `from` until the frame is full. `next` is the index of the first one not encoded. */
-export function encodePatterns(
-  patterns: readonly Pattern[],
-  from: number,
-): { frame: Uint8Array; next: number } {
-  const writer = begin('patterns')
-  const countAt = writer.length
-  writer.uint32(0)
-  let next = from
-  while (next < patterns.length && writer.length < PART_BYTES_MAX)
-    encodePattern(writer, patterns[next++] as Pattern)
-  writer.patch(countAt, next - from, 4)
-  return { frame: writer.bytes(), next }
+/** Lazily encodes patterns in as many frames as they need. */
+export function* encodePatterns(patterns: readonly Pattern[]): Generator<Uint8Array, void> {
+  for (let next = 0; next < patterns.length;) {
+    const writer = begin('patterns').uint32(0)
+    const first = next
+    while (next < patterns.length && writer.length < PART_BYTES_MAX)
+      encodePattern(writer, patterns[next++] as Pattern)
+    writer.patch(COUNT_OFFSET, next - first, 4)
+    yield writer.bytes()
+  }
 }
 
 export function encodeApplied(incarnation: Incarnation, sequence: number): Uint8Array {

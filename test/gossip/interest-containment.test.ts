@@ -117,8 +117,8 @@ describe('InterestExchange, given forged, malformed or excessive input,', () => 
     ['an empty frame', [new Uint8Array(0)]],
     ['the format of another version', [Uint8Array.of(1, 2)]],
     ['an unsolicited repair', [repair]],
-    ['Bloom filter segments outside a repair', [encodeSegments([segment], 0).frame]],
-    ['patterns outside a repair', [encodePatterns([{ group: '', filter: '#', members: 1 }], 0).frame]],
+    ['Bloom filter segments outside a repair', [...encodeSegments([segment])]],
+    ['patterns outside a repair', [...encodePatterns([{ group: '', filter: '#', members: 1 }])]],
     ['a repair end without a repair', [encodeRepairEnd()]],
     ['a digest of another incarnation', [encodeDigest({ ...empty, incarnation: 2 })]],
     ['a digest of an oversized Bloom filter', [encodeDigest({ ...empty, bits: 27 })]],
@@ -153,7 +153,7 @@ describe('InterestExchange, given forged, malformed or excessive input,', () => 
     assert.deepEqual(b.exchange.missing, ['node-a'])
     const lie = encodeRepairBegin({ ...empty, sequence: 1, segments: 1, hasPatterns: true })
     assert.ok(a.transport.send('node-b', 'interest', lie))
-    assert.ok(a.transport.send('node-b', 'interest', encodeSegments([segment], 0).frame))
+    assert.ok(a.transport.send('node-b', 'interest', encodeSegments([segment]).next().value!))
     assert.ok(a.transport.send('node-b', 'interest', encodeRepairEnd()))
     await world.advance(1)
     assert.equal(b.transport.isUp('node-a'), false)

@@ -56,13 +56,11 @@ describe('interest frame codec', () => {
     fc.assert(
       fc.property(segments, original => {
         const read: Segment[] = []
-        for (let at = 0; at < original.length;) {
-          const { frame, next } = encodeSegments(original, at)
-          assert.ok(frame.length <= 64 * 1024 && next > at)
+        for (const frame of encodeSegments(original)) {
+          assert.ok(frame.length <= 64 * 1024)
           const decoded = decodeInterestFrame(frame)
           assert.equal(decoded?.type, 'segments')
           if (decoded?.type === 'segments') read.push(...decoded.segments)
-          at = next
         }
         assert.deepEqual(read, original)
       }),
@@ -77,11 +75,9 @@ describe('interest frame codec', () => {
       members: 1,
     }))
     const read: unknown[] = []
-    for (let at = 0; at < many.length;) {
-      const { frame, next } = encodePatterns(many, at)
+    for (const frame of encodePatterns(many)) {
       const decoded = decodeInterestFrame(frame)
       if (decoded?.type === 'patterns') read.push(...decoded.patterns)
-      at = next
     }
     assert.deepEqual(read, many)
   })
@@ -90,9 +86,10 @@ describe('interest frame codec', () => {
     fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), bytes => void decodeInterestFrame(bytes)))
     fc.assert(
       fc.property(segments, fc.nat(), (original, at) => {
-        const { frame } = encodeSegments(original, 0)
-        assert.equal(decodeInterestFrame(frame.subarray(0, at % frame.length)), undefined)
-        assert.equal(decodeInterestFrame(Uint8Array.of(...frame, 0)), undefined)
+        for (const frame of encodeSegments(original)) {
+          assert.equal(decodeInterestFrame(frame.subarray(0, at % frame.length)), undefined)
+          assert.equal(decodeInterestFrame(Uint8Array.of(...frame, 0)), undefined)
+        }
       }),
       { numRuns: 50 },
     )
@@ -100,8 +97,8 @@ describe('interest frame codec', () => {
 
   it('rejects a segment or pattern count that exceeds what the frame contains', () => {
     const frames = [
-      encodeSegments([{ index: 0, words: new Uint32Array(1024) }], 0).frame,
-      encodePatterns([{ group: '', filter: 'a', members: 1 }], 0).frame,
+      ...encodeSegments([{ index: 0, words: new Uint32Array(1024) }]),
+      ...encodePatterns([{ group: '', filter: 'a', members: 1 }]),
     ]
     for (const frame of frames) {
       new DataView(frame.buffer, frame.byteOffset).setUint32(2, 2 ** 32 - 1)
@@ -116,6 +113,6 @@ describe('interest frame codec', () => {
       { group: '', filter: '+', members: 2 },
     ]
     for (const pattern of refused)
-      assert.equal(decodeInterestFrame(encodePatterns([pattern], 0).frame), undefined)
+      assert.equal(decodeInterestFrame(encodePatterns([pattern]).next().value!), undefined)
   })
 })
