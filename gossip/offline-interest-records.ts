@@ -22,8 +22,6 @@ export class OfflineInterestRecords {
   readonly #logger: Logger
   /** Number of stored frames per node. */
   readonly #counts = new Map<NodeId, number>()
-  /** Frames that `load` read from the store and `take` has not yet returned. */
-  readonly #loaded = new Map<NodeId, Uint8Array[]>()
 
   constructor(store: OfflineInterestStore | undefined, logger: Logger) {
     this.#store = store
@@ -34,23 +32,19 @@ export class OfflineInterestRecords {
     return [...this.#counts.keys()]
   }
 
-  async load(): Promise<void> {
-    if (this.#store === undefined) return
+  /** Returns the stored frames of each node. */
+  async load(): Promise<ReadonlyMap<NodeId, readonly Uint8Array[]>> {
+    const loaded = new Map<NodeId, Uint8Array[]>()
+    if (this.#store === undefined) return loaded
     for await (const [key, frame] of rowsUnder(this.#store, PREFIX)) {
       const [, nodeId] = KEY.exec(key) ?? []
       if (nodeId === undefined) continue
-      const frames = this.#loaded.get(nodeId) ?? []
+      const frames = loaded.get(nodeId) ?? []
       frames.push(frame)
-      this.#loaded.set(nodeId, frames)
+      loaded.set(nodeId, frames)
       this.#counts.set(nodeId, frames.length)
     }
-  }
-
-  /** Returns the frames loaded for a node and forgets them. */
-  take(nodeId: NodeId): readonly Uint8Array[] | undefined {
-    const frames = this.#loaded.get(nodeId)
-    this.#loaded.delete(nodeId)
-    return frames
+    return loaded
   }
 
   /** Replaces a node's stored frames. If the new ones exceed `limits.offlineInterestBytesMax`, none are stored. */
@@ -71,7 +65,6 @@ export class OfflineInterestRecords {
     const count = operations.length
     for (let index = count; index < (this.#counts.get(nodeId) ?? 0); index++)
       operations.push({ type: 'del', key: keyOf(nodeId, index) })
-    this.#loaded.delete(nodeId)
     this.#counts.set(nodeId, count)
     this.#append(operations)
   }
@@ -80,7 +73,6 @@ export class OfflineInterestRecords {
     const count = this.#counts.get(nodeId) ?? 0
     if (count === 0) return
     this.#counts.delete(nodeId)
-    this.#loaded.delete(nodeId)
     this.#append(Array.from({ length: count }, (_, index) => ({ type: 'del', key: keyOf(nodeId, index) })))
   }
 

@@ -80,8 +80,7 @@ export class OfflineInterest {
 
   /** Loads the persisted interests into the index. Call it before the first `setGone`, which discards the outdated ones. */
   async restore(): Promise<void> {
-    await this.#records.load()
-    for (const nodeId of this.#records.nodes) await this.#restoreOne(nodeId)
+    for (const [nodeId, frames] of await this.#records.load()) await this.#restoreOne(nodeId, frames)
   }
 
   /** Sets the offline nodes and their last incarnations. Each must already be in the index. */
@@ -225,8 +224,8 @@ export class OfflineInterest {
     this.#records.write(nodeId, frames)
   }
 
-  async #restoreOne(nodeId: NodeId): Promise<void> {
-    const summary = await this.#install(nodeId, this.#records.take(nodeId) ?? [])
+  async #restoreOne(nodeId: NodeId, frames: readonly Uint8Array[]): Promise<void> {
+    const summary = await this.#install(nodeId, frames)
     if (summary !== undefined) {
       this.#held.set(nodeId, summary)
       this.#restored.add(nodeId)
