@@ -183,9 +183,10 @@ export class LocalInterest {
     if (this.#isStopped) return
     if (isAdd && this.#lingering.delete(filter)) return
     if (!isAdd && this.#unhashing.size > 0 && this.#unhashing.delete(filter)) this.#removeHash(filter)
-    const representation = isAdd ? this.#classify(filter) : this.#declassify(filter)
-    if (representation === 'verbatim') return this.changePattern('', filter, isAdd ? 1 : 0)
-    this.#changeHash(filter, isAdd)
+    const isVerbatim =
+      hasWildcard(filter) && (isAdd ? this.#addWildcard(filter) : this.#removeWildcard(filter))
+    if (isVerbatim) this.changePattern('', filter, isAdd ? 1 : 0)
+    else this.#changeHash(filter, isAdd)
   }
 
   /** Like `change` for a removal, but lets a hashed filter linger if possible. */
@@ -226,19 +227,18 @@ export class LocalInterest {
     } else this.#pendingExact.set(filter, isAdd)
   }
 
-  /** Chooses how a new filter is announced. */
-  #classify(filter: string): 'hashed' | 'verbatim' {
-    if (!hasWildcard(filter) || this.#summaries.add(filter)) return 'hashed'
+  /** Returns true if the new wildcard filter is to be announced verbatim, and false if it is to be hashed. */
+  #addWildcard(filter: string): boolean {
+    if (this.#summaries.add(filter)) return false
     this.#verbatim.add(filter)
-    return 'verbatim'
+    return true
   }
 
-  /** Removes a filter from the wildcard bookkeeping and returns how it was announced. */
-  #declassify(filter: string): 'hashed' | 'verbatim' {
-    if (!hasWildcard(filter)) return 'hashed'
+  /** Returns true if the wildcard filter was announced verbatim. */
+  #removeWildcard(filter: string): boolean {
     const wasVerbatim = this.#verbatim.delete(filter)
     this.#summaries.remove(filter, !wasVerbatim)
-    return wasVerbatim ? 'verbatim' : 'hashed'
+    return wasVerbatim
   }
 
   /** See `EvictionPorts.unhash`. */

@@ -28,8 +28,7 @@ export class HeldDeltas {
       return false
     }
     this.#byteCount += byteCount
-    let at = this.#deltas.length
-    while (at > 0 && (this.#deltas[at - 1] as InterestDelta).firstSequence > delta.firstSequence) at--
+    const at = this.#deltas.findLastIndex(held => held.firstSequence <= delta.firstSequence) + 1
     this.#deltas.splice(at, 0, { ...delta, exact: new Uint8Array(delta.exact) })
     return true
   }

@@ -77,17 +77,13 @@ export class FeedImage {
 
   addExact(low: number, high: number): void {
     positionsOf(low, high, this.#mask, this.#positions)
-    for (const position of this.#positions)
-      if (!this.#isSet(position)) this.#flip(position, positionChecksum(position))
+    for (const position of this.#positions) this.#setPosition(position, true)
   }
 
   removeExact(low: number, high: number, fallen: number): void {
     positionsOf(low, high, this.#mask, this.#positions)
-    for (let i = 0; i < HASH_POSITIONS; i++) {
-      const position = this.#positions[i] as number
-      if (((fallen >>> i) & 1) === 1 && this.#isSet(position))
-        this.#flip(position, -positionChecksum(position))
-    }
+    for (let i = 0; i < HASH_POSITIONS; i++)
+      if (((fallen >>> i) & 1) === 1) this.#setPosition(this.#positions[i] as number, false)
   }
 
   #read(base: FeedBase, values: ReadonlyMap<string, Uint8Array>): boolean {
@@ -121,12 +117,11 @@ export class FeedImage {
     return true
   }
 
-  #isSet(position: number): boolean {
-    return (((this.#words[position >>> 5] as number) >>> (position & 31)) & 1) === 1
-  }
-
-  #flip(position: number, checksum: number): void {
-    this.#words[position >>> 5] = (this.#words[position >>> 5] as number) ^ (1 << (position & 31))
-    this.#checksum = (this.#checksum + checksum) >>> 0
+  #setPosition(position: number, isSet: boolean): void {
+    const word = this.#words[position >>> 5] as number
+    const bit = 1 << (position & 31)
+    if (((word & bit) !== 0) === isSet) return
+    this.#words[position >>> 5] = word ^ bit
+    this.#checksum = (this.#checksum + (isSet ? 1 : -1) * positionChecksum(position)) >>> 0
   }
 }

@@ -54,10 +54,8 @@ export function splitValue(name: string, value: Uint8Array): InterestRecord[] {
 }
 
 /** Reassembles values from records sorted by name. Incomplete values are omitted. */
-export function joinRecords(
-  records: readonly InterestRecord[],
-): { readonly name: string; readonly value: Uint8Array }[] {
-  const values: { name: string; value: Uint8Array }[] = []
+export function joinRecords(records: readonly InterestRecord[]): InterestRecord[] {
+  const values: InterestRecord[] = []
   let parts: Uint8Array[] = []
   let current = ''
   for (const { name, value } of records) {
