@@ -4,6 +4,7 @@
  *
  * These frames are rare, so the body is JSON. Input is untrusted: an invalid message decodes to undefined.
  */
+import { ByteWriter } from '../../core/byte-writer.ts'
 import { isBoolean, isFiniteNumber, isInteger, isMapping, isString } from '../../core/json-value.ts'
 import { listOf, objectOf, oneOf, optional, requiredFields, where } from '../../core/json-value.ts'
 import type { FinishedSpan, SpanAttributes, TraceRequest } from '../../core/ports/tracing.ts'
@@ -43,12 +44,11 @@ const spanShape = {
 
 /** Returns undefined if the message is too long for a frame. */
 export function encodeTrace(message: TraceMessage): Uint8Array | undefined {
-  const text = new TextEncoder().encode(JSON.stringify(message))
-  if (text.length >= limits.traceFrameBytesMax) return undefined
-  const frame = new Uint8Array(1 + text.length)
-  frame[0] = frameKind.trace
-  frame.set(text, 1)
-  return frame
+  const frame = new ByteWriter()
+    .uint8(frameKind.trace)
+    .raw(Buffer.from(JSON.stringify(message)))
+    .bytes()
+  return frame.length > limits.traceFrameBytesMax ? undefined : frame
 }
 
 export function decodeTrace(frame: Uint8Array): TraceMessage | undefined {
