@@ -112,12 +112,10 @@ export class GroupMembers implements SharedGroup {
    */
   get unevenness(): number | undefined {
     if (this.#givenTotal < limits.sharedTallyPerMemberMin * this.#members.length) return undefined
-    let able = 0
-    for (const { subscriber } of this.#connected) if (subscriber.canTakeShared) able++
-    if (able < 2) return undefined
-    let most = 0
-    for (const given of this.#given) most = Math.max(most, given)
-    return (most * able) / this.#givenTotal
+    const ready = this.readyMembers().length
+    if (ready < 2) return undefined
+    const most = this.#given.reduce((highest, given) => Math.max(highest, given), 0)
+    return (most * ready) / this.#givenTotal
   }
 
   peek(

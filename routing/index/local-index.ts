@@ -77,17 +77,8 @@ export class TrieLocalIndex implements LocalIndex {
   }
 
   *groups(): Iterable<LocalGroup> {
-    for (const filter of this.#shared.filters()) {
-      for (const [group, members] of this.#shared.get(filter) ?? []) {
-        yield {
-          group,
-          filter,
-          members: members.size,
-          connected: members.connected,
-          ...(members.isStalled && { isStalled: true }),
-        }
-      }
-    }
+    for (const { group, filter, size, connected, isStalled } of this.#sharedGroups())
+      yield { group, filter, members: size, connected, ...(isStalled && { isStalled }) }
     for (const [group, filters] of this.#parts)
       for (const filter of filters.keys()) yield { group, filter, members: 1, connected: 1 }
   }
@@ -103,12 +94,12 @@ export class TrieLocalIndex implements LocalIndex {
   /** Returns the highest `GroupMembers.unevenness`, or 0. Scans all shared subscriptions, so it is meant for metrics. */
   sharedUnevenness(): number {
     let highest = 0
-    for (const filter of this.#shared.filters()) {
-      for (const members of this.#shared.get(filter)?.values() ?? []) {
-        highest = Math.max(highest, members.unevenness ?? 0)
-      }
-    }
+    for (const { unevenness = 0 } of this.#sharedGroups()) highest = Math.max(highest, unevenness)
     return highest
+  }
+
+  *#sharedGroups(): Iterable<GroupMembers> {
+    for (const filter of this.#shared.filters()) yield* this.#shared.get(filter)?.values() ?? []
   }
 
   add(subscription: LocalSubscription): boolean {

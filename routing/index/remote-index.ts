@@ -182,7 +182,10 @@ export class HashedRemoteIndex implements RemoteIndex {
     this.#lows[at] = low
     this.#highs[at] = high
     this.#answers[at] = undefined
-    const answer = this.#uncached
+    return this.#fill(this.#uncached, topic, low, high)
+  }
+
+  #fill(answer: Answer, topic: string, low: number, high: number): Answer {
     answer.topic = topic
     answer.low = low
     answer.high = high
@@ -191,11 +194,7 @@ export class HashedRemoteIndex implements RemoteIndex {
   }
 
   #remember(at: number, topic: string, low: number, high: number): Answer {
-    const answer = new Answer()
-    answer.topic = topic
-    answer.low = low
-    answer.high = high
-    this.#find(topic, answer)
+    const answer = this.#fill(new Answer(), topic, low, high)
     if (topic.length <= limits.cachedTopicLengthMax && !isTooLarge(answer)) this.#answers[at] = answer
     return answer
   }

@@ -56,8 +56,7 @@ export class RemotePatterns {
     const shape = shapeOfSummary(group)
     if (group === '') put(pattern.nodes, node, members > 0)
     else if (shape !== undefined) setSummary(pattern, node, shape, members > 0)
-    else if (offline === undefined) this.#setMembers(pattern, node, group, members)
-    else this.#setOffline(pattern, node, group, members)
+    else this.#setMembers(pattern, node, group, members, offline !== undefined)
     const { nodes, groups, parts, summaries } = pattern
     if (nodes.length + groups.size + parts.size + (summaries?.size ?? 0) === 0) this.#patterns.delete(filter)
   }
@@ -67,39 +66,29 @@ export class RemotePatterns {
     return this.#patterns.match(topic, into, visitsMax)
   }
 
-  #setMembers(pattern: RemotePattern, node: RemoteNode, name: string, members: number): void {
-    const group = this.#group(pattern, name, members)
-    if (group === undefined) return
-    put(group.nodes, node, members > 0)
-    if (members > 0) group.members.set(node.nodeId, members)
-    else group.members.delete(node.nodeId)
-    this.#dropEmpty(pattern, group)
-  }
-
-  #setOffline(pattern: RemotePattern, node: RemoteNode, name: string, members: number): void {
-    const group = this.#group(pattern, name, members)
-    if (group === undefined) return
-    if (members > 0) (group.offline ??= new Map()).set(node.nodeId, members)
-    else group.offline?.delete(node.nodeId)
-    if (group.offline?.size === 0) group.offline = undefined
-    this.#dropEmpty(pattern, group)
-  }
-
-  /** Returns the group, creating it if `members` is above 0. */
-  #group(pattern: RemotePattern, name: string, members: number): RemotePatternGroup | undefined {
+  /** Creates the group with its first count, and deletes it with its last. `isOffline` selects the count of offline members. */
+  #setMembers(
+    pattern: RemotePattern,
+    node: RemoteNode,
+    name: string,
+    members: number,
+    isOffline: boolean,
+  ): void {
     const groups = isPartitionRoute(name) ? pattern.parts : pattern.groups
-    const held = groups.get(name)
-    if (held !== undefined || members === 0) return held
-    const group: RemotePatternGroup = { group: name, filter: pattern.filter, members: new Map(), nodes: [] }
-    groups.set(name, group)
-    this.groupCount++
-    return group
-  }
-
-  #dropEmpty(pattern: RemotePattern, { group, members, offline }: RemotePatternGroup): void {
-    if (members.size > 0 || offline !== undefined) return
-    pattern.groups.delete(group)
-    pattern.parts.delete(group)
+    let group = groups.get(name)
+    if (group === undefined) {
+      if (members === 0) return
+      group = { group: name, filter: pattern.filter, members: new Map(), nodes: [] }
+      groups.set(name, group)
+      this.groupCount++
+    }
+    if (!isOffline) put(group.nodes, node, members > 0)
+    const counts = isOffline ? (group.offline ??= new Map()) : group.members
+    if (members > 0) counts.set(node.nodeId, members)
+    else counts.delete(node.nodeId)
+    if (group.offline?.size === 0) group.offline = undefined
+    if (group.members.size > 0 || group.offline !== undefined) return
+    groups.delete(name)
     this.groupCount--
   }
 }
