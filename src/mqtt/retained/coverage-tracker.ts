@@ -3,7 +3,8 @@
  *
  * The current period grows while the node receives the cluster's changes. Invariant: every change that the node stored in that period is
  * stamped at most `SAVE_INTERVAL_MS` after the period's end on disk. A node without changes therefore writes nothing, and `restore`
- * extends the period to the newest change. That would be wrong while batches are outstanding, so the saved period is then marked as final.
+ * extends the period to the newest change. That would be wrong if batches are outstanding or the period has ended, as one from an earlier
+ * process has, so the saved period is then marked as final.
  */
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { OwnCoverage, RetainedJournal, Reception } from '../../../core/ports/retained.ts'
@@ -171,7 +172,8 @@ export class CoverageTracker implements OwnCoverage {
   #write(coverage: RetainedCoverage): void {
     const endMs = coverage.periods.at(-1)?.[1]
     this.#savedUntilMs = endMs ?? 0
-    const mark = endMs === undefined || this.#limitMs === Infinity ? [] : [[endMs, endMs] as const]
+    const isGrowing = this.#receivedUntilMs !== undefined && this.#limitMs === Infinity
+    const mark = endMs === undefined || isGrowing ? [] : [[endMs, endMs] as const]
     this.#journal.saveCoverage({ ...coverage, periods: [...coverage.periods, ...mark] })
   }
 }
