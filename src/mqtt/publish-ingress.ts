@@ -13,6 +13,7 @@ import { isWillId, willCopyId, type Publication, type RetainedStamp } from '../.
 import type { QoS } from '../../core/qos.ts'
 import { isEnvelopeTopic } from '../../core/queues/delay-queue.ts'
 import { isQueueFilter, topicAckOf } from '../../core/queues/queue-names.ts'
+import { NO_VERSION } from '../../core/retained/limit-usage.ts'
 import { compareStamps } from '../../core/retained/retained-entry.ts'
 import { isReservedTopic, isTooLong, topicNameFault } from '../../core/topic.ts'
 import { isReservedInTenant, tenantOfTopic } from '../../core/directory/tenant-names.ts'
@@ -132,21 +133,21 @@ export class PublishIngress {
   }
 
   /** Returns false if `retainDelayMs` would return 0. It takes no message, so that a packet is not copied for it. */
-  mayDelay({ source }: PublishOrigin, topic: string, retain: boolean): boolean {
+  mayDelay({ source }: PublishOrigin, topic: string, retain: boolean, isRetransmitted = false): boolean {
     if (!retain && this.rules === undefined) return false
-    return this.#services.retained.limits.needsLookup(topic, source.kind === 'link')
+    return this.#services.retained.limits.needsLookup(topic, isRetransmitted || source.kind === 'link')
   }
 
   /**
    * Like `RetainedLimits.retryDelayMs`, for everything that `publish` would retain. The publisher asks after the hook, because only it can
    * wait in order.
    */
-  retainDelayMs(origin: PublishOrigin, message: Publication): number {
+  retainDelayMs(origin: PublishOrigin, message: Publication, isRetransmitted = false): number {
     const { limits } = this.#services.retained
     const known = this.#awaited.get(origin)
     const topics = known?.topic === message.topic ? known.topics : this.#retainedTopicsOf(origin, message)
-    const isFromLink = origin.source.kind === 'link'
-    const delayMs = Math.max(0, ...topics.map(topic => limits.retryDelayMs(topic, isFromLink)))
+    const needsStamp = isRetransmitted || origin.source.kind === 'link'
+    const delayMs = Math.max(0, ...topics.map(topic => limits.retryDelayMs(topic, needsStamp)))
     if (delayMs > 0) this.#awaited.set(origin, { topic: message.topic, topics })
     else this.#awaited.delete(origin)
     return delayMs
@@ -331,8 +332,10 @@ export class PublishIngress {
   #asOutdated(message: Publication): Publication {
     const { retained } = this.#services
     const { topic, retain } = message
-    const stored = retain ? (retained.entryOf(topic) ?? retained.sharing?.recentOf(topic)) : undefined
-    return stored === undefined
+    if (!retain) return message
+    const { sharing } = retained
+    const stored = retained.entryOf(topic) ?? sharing?.recentOf(topic) ?? sharing?.view?.lookUp(topic)
+    return stored === undefined || stored.stamp.time === NO_VERSION.stamp.time
       ? message
       : { ...message, stamp: { ...stored.stamp, time: stored.stamp.time - 1 } }
   }

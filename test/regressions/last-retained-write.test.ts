@@ -81,6 +81,25 @@ describe('A subscriber’s last retained write after a long outage', () => {
       })
     })
 
+  it('is the stored one after a publisher has retransmitted an older QoS 2 write to a restarted worker without an index', async () => {
+    world = await ClusterWorld.start(1, { workers: 2, retained: { isIndexShared: true } })
+    await world.clock.advance(20_000)
+    await world.subscribe('watcher', 'node-1', 'light')
+    writer = await world.connect('writer', 'node-0.w1')
+    const other = await world.connect('other', 'node-2')
+    world.conditions.block('node-0.w1', 'node-1')
+    writer.publish('light', 2, { retain: true })
+    await world.clock.advance(100)
+    writer.dropConnection(false)
+    other.publish('light', 1, { retain: true })
+    world.node('node-0.w1').crash('killed by the test')
+    world.conditions.unblock('node-0.w1', 'node-1')
+    await world.clock.advance(15_000)
+    writer.connect('node-0.w1')
+    await world.clock.advance(15_000)
+    assert.deepEqual(received(), ['other-1', 'writer-1', 'other-1'])
+  })
+
   describe('on a worker without an index that has restarted since a newer write', () => {
     let other: SimClient
 

@@ -119,9 +119,10 @@ function awaitIndex(
   if (verdict !== undefined && (verdict === 'disconnect' || !isPublication(verdict))) return false
   // A link's messages wait in its `LookupQueue` instead.
   if (connection.link !== undefined && decoder.qos > 0) return false
-  if (!ingress.mayDelay(connection, topic, (verdict ?? decoder).retain)) return false
+  const isRetransmitted = isRetransmission(decoder, connection.session)
+  if (!ingress.mayDelay(connection, topic, (verdict ?? decoder).retain, isRetransmitted)) return false
   const message = verdict ?? publicationOf(connection, topic, decoder.payload, decoder.properties)
-  const delayMs = ingress.retainDelayMs(connection, message)
+  const delayMs = ingress.retainDelayMs(connection, message, isRetransmitted)
   if (delayMs === 0) return false
   connection.hookVerdict = verdict // the retry must not call the hook again
   clock.schedule(delayMs, PublishGate.of(connection).pause())

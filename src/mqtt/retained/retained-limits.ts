@@ -93,10 +93,10 @@ export class RetainedLimits implements LimitUsage {
   }
 
   /** A cheap check that returns false if `retryDelayMs` is 0 for every topic in this topic's namespace. */
-  needsLookup(topic: string, isFromLink: boolean): boolean {
+  needsLookup(topic: string, needsStamp: boolean): boolean {
     const view = this.#sharing()?.view
     if (view === undefined) return false
-    if (isFromLink || !this.hasSpace) return true
+    if (needsStamp || !this.hasSpace) return true
     const { retainedMessagesMax, retainedBytesMax, packetBytesMax } = this.#services.options
     const { count, byteCount } = view.usage
     const marginBytes = 2 * packetBytesMax
@@ -132,10 +132,10 @@ export class RetainedLimits implements LimitUsage {
   }
 
   /** Returns 0 if a retained message can be decided now. Otherwise it waits for the shared index, and must ask again that much later. */
-  retryDelayMs(topic: string, isFromLink: boolean): number {
+  retryDelayMs(topic: string, needsStamp: boolean): number {
     const view = this.#sharing()?.view
-    if (view === undefined || !this.needsLookup(topic, isFromLink)) return 0
-    const awaitsUsage = !view.hasTenantUsage && (isFromLink || this.#activeTenantOf(topic) !== undefined)
+    if (view === undefined || !this.needsLookup(topic, needsStamp)) return 0
+    const awaitsUsage = !view.hasTenantUsage && (needsStamp || this.#activeTenantOf(topic) !== undefined)
     return awaitsUsage || view.lookUp(topic) === undefined ? view.retryDelayMs : 0
   }
 
