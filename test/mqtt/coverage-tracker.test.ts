@@ -58,4 +58,13 @@ describe('the retained coverage after a restart', () => {
     restart(newestMs)
     assert.equal(isCovered(newestMs), false)
   })
+
+  it('excludes a change that the node could not store, although it stored a later one', async () => {
+    await clock.advance(500)
+    const rejectedMs = clock.wallNow()
+    tracker.rejected(rejectedMs)
+    isReceiving = false
+    restart(await changeLater())
+    assert.equal(isCovered(rejectedMs), false)
+  })
 })

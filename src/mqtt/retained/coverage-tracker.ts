@@ -146,11 +146,13 @@ export class CoverageTracker implements OwnCoverage {
   /** Records that the node could not store a change, so that it no longer vouches for that time or any later one. */
   rejected(stampMs: number): void {
     this.rejections++
+    const wasReceiving = this.#receivedUntilMs !== undefined
     this.#withheld = []
     this.#receivedUntilMs = undefined
-    if (!covers(this.#coverage.periods, stampMs)) return
-    this.#coverage = { ...this.#coverage, periods: periodsUntil(this.#coverage.periods, stampMs - 1) }
-    this.#write(this.#coverage)
+    const { periods } = this.#coverage
+    const isCovered = covers(periods, stampMs)
+    if (isCovered) this.#coverage = { ...this.#coverage, periods: periodsUntil(periods, stampMs - 1) }
+    if (isCovered || wasReceiving) this.#write(this.#coverage)
   }
 
   get forgottenMs(): number {
