@@ -98,7 +98,9 @@ export class World extends Environment {
     for (const { key, value } of this.service.state.range(wills)) {
       const stored = decodeWill(value)
       if (stored?.will === undefined || running.includes(stored.id.incarnation)) continue
-      if (restored.some(entry => entry.key === key)) continue
+      // The backup may hold the will of an earlier connection under the same key.
+      const backedUp = restored.find(entry => entry.key === key)
+      if (backedUp !== undefined && decodeWill(backedUp.value)?.id.number === stored.id.number) continue
       this.erasedWills.set(Buffer.from(stored.will.publication.payload).toString(), this.clock.now())
     }
   }

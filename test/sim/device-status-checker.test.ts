@@ -119,6 +119,18 @@ describe('The device status checker', () => {
     assert.deepEqual([...world.erasedWills.keys()], ['will:erased:2'])
   })
 
+  it('does not mistake an older will of the same client in the restored store for the erased one', async () => {
+    const world = await ClusterWorld.start(1)
+    const clean = { cleanStart: true, expirySeconds: 0, willDelaySeconds: 0 }
+    const first = await world.connect('device', 'node-1', clean)
+    first.disableReconnect()
+    world.backUpStore()
+    await world.connect('device', 'node-1', clean)
+    world.node('node-1').crash('killed')
+    world.replaceStore('backup')
+    assert.deepEqual([...world.erasedWills.keys()], ['will:device:2'])
+  })
+
   it('still checks the subscriber after a clock jump', () => {
     const found = violations(runWith('absent', [ONLINE]), [ONLINE], { clockAheadMs: 501 })
     assert.match(found, /but watcher has pump-1$/)
