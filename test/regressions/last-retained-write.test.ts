@@ -100,6 +100,26 @@ describe('A subscriber’s last retained write after a long outage', () => {
     assert.deepEqual(received(), ['other-1', 'writer-1', 'other-1'])
   })
 
+  for (const qos of [0, 1] as const)
+    it(`is a single deletion at QoS ${qos} that reached the source of a worker without an index before the deleted message`, async () => {
+      await start(true)
+      const cutLinks = (change: 'block' | 'unblock'): void => {
+        for (const inside of ['node-0', 'node-0.w1']) {
+          world.conditions[change](inside, 'node-1')
+          world.conditions[change]('node-1', inside)
+        }
+      }
+      cutLinks('block')
+      await world.clock.advance(20_000)
+      writer.publish('light', 1, { retain: true })
+      writer.publish('light', qos, { retain: true, isEmpty: true })
+      await world.clock.advance(6000)
+      assert.equal(brokerOf(world.node('node-0')).mqtt.retained.entryOf('light')?.payload.length, 0)
+      cutLinks('unblock')
+      await world.clock.advance(40_000)
+      assert.deepEqual(received(), ['writer-1', ''])
+    })
+
   describe('on a worker without an index that has restarted since a newer write', () => {
     let other: SimClient
 

@@ -4,7 +4,12 @@ import type { NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import { covers, type RetainedCoverage } from '../../../core/retained/retained-coverage.ts'
-import { compareStamps, isTombstone, payloadBytesOf } from '../../../core/retained/retained-entry.ts'
+import {
+  compareStamps,
+  isErasure,
+  isTombstone,
+  payloadBytesOf,
+} from '../../../core/retained/retained-entry.ts'
 import { topicMatches } from '../../../core/topic.ts'
 import {
   storeOutcome,
@@ -147,7 +152,7 @@ export class IndexSource {
     const coverage = replica.coverage.current()
     if (request === 0) {
       for (const entry of entries)
-        if (!replica.isCurrent(entry)) this.#storeAfterForwards(detached(entry), coverage)
+        if (!replica.isCurrent(entry)) this.#storeAfterForwards(link, detached(entry), coverage)
       return true
     }
     const outcomes = entries.map(entry => this.#store(entry, coverage))
@@ -157,11 +162,15 @@ export class IndexSource {
     return true
   }
 
-  #storeAfterForwards(entry: RetainedEntry, coverage: RetainedCoverage): void {
+  #storeAfterForwards(link: RetainedLink, entry: RetainedEntry, coverage: RetainedCoverage): void {
     this.#awaited.add(entry)
     this.#context.barrier.after([entry], () => {
       this.#awaited.delete(entry)
-      this.#store(entry, coverage)
+      if (this.#store(entry, coverage) !== storeOutcome.superseded || isTombstone(entry)) return
+      // A deletion that replaced no message here was not reported, but the reader's subscribers now have one.
+      const current = this.#context.replica.entryOf(entry.topic)
+      if (current !== undefined && isTombstone(current) && !isErasure(current))
+        this.#readers.get(link.nodeId)?.report(entry.topic, encodeEntry(this.#context, current))
     })
   }
 
