@@ -353,6 +353,62 @@ describe('A subscriber’s last retained write', () => {
       assert.deepEqual(await received(), ['newer', 'older', 'newer'])
     })
 
+    describe('if the node remembers a write that it has not stored', () => {
+      const forward = (entry: RetainedEntry) => harness.localRouter.deliverOrdinary(entry)
+      const entriesOf = (qos: QoS, ...texts: string[]): RetainedEntry[] =>
+        texts.map(text => entryOf(text, qos, harness.broker.retained.hybridClock.next()))
+
+      async function storeThroughAntiEntropy(entry: RetainedEntry): Promise<void> {
+        Object.assign(harness.forwarder, {
+          whenFlushed: (onProgress: (offline: []) => void) => onProgress([]),
+        })
+        harness.broker.retained.applyUnrouted({ ...entry, stamp: { ...entry.stamp } })
+        await harness.clock.advance(5000)
+      }
+
+      beforeEach(() => harness.clock.advance(1000))
+
+      it('is the stored one after an older deletion that another subscriber has received too', async () => {
+        const other = await harness.connect('other')
+        await harness.subscribe(other, '#')
+        await harness.clock.advance(1000)
+        const [deletion, stored] = entriesOf(1, '', 'stored')
+        for (const entry of [stored!, deletion!]) {
+          forward(entry)
+          await received()
+          await receiveAll(harness, other)
+        }
+        await harness.clock.advance(1000)
+        await storeThroughAntiEntropy(stored!)
+        assert.deepEqual(await received(), ['stored', '', 'stored'])
+      })
+
+      it('is the stored one after an older deletion has been repeated', async () => {
+        const [oldest, deletion, stored] = entriesOf(1, 'oldest', '', 'stored')
+        await harness.clock.advance(20_000)
+        for (const entry of [stored!, deletion!, oldest!]) {
+          forward(entry)
+          await received()
+        }
+        await storeThroughAntiEntropy(stored!)
+        assert.deepEqual(await received(), ['stored', '', 'oldest', '', 'stored'])
+      })
+
+      it('is a QoS 0 write whose forward was lost, although it has been repeated to another subscriber', async () => {
+        const other = await harness.connect('other')
+        await harness.subscribe(other, '#')
+        await harness.clock.advance(1000)
+        const [older, stored] = entriesOf(0, 'older', 'stored')
+        const session = harness.broker.sessions.held.get('other') ?? assert.fail()
+        const subscription = session.subscriptions.get('#') ?? assert.fail()
+        harness.broker.repeats.sentFromQueue(session, stored!, subscription)
+        forward(older!)
+        assert.deepEqual(payloadsOf(await receiveAll(harness, other)), ['older', 'stored'])
+        await storeThroughAntiEntropy(stored!)
+        assert.deepEqual(await received(), ['older', 'stored'])
+      })
+    })
+
     it('is not repeated if the node of a migrated publisher forwards it again with its first stamp', async () => {
       const { retained } = harness.broker
       const id = { incarnation: 1, number: 1_000_000 }

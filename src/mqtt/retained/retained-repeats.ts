@@ -37,6 +37,13 @@ interface SentWrite extends IdentifiedCopy {
   readonly stamp: RetainedStamp
 }
 
+interface UnstoredWrite {
+  readonly stamp: RetainedStamp
+  /** A repeat does not show that the other sessions have had the write. */
+  readonly isRepeat: true | undefined
+  readonly deliveredAtMs: number
+}
+
 export class RetainedRepeats implements RepeatPort {
   readonly #services: RepeatServices
   readonly #retained: RetainedMessages
@@ -53,7 +60,7 @@ export class RetainedRepeats implements RepeatPort {
   /** The repeats that are due if no forward of an awaited topic comes, or that wait for a payload to become reachable. */
   readonly #postponed = new Map<string, Set<Recipient>>()
   /** By topic, the last delivered write if this member has not stored it, as when it leaves that to anti-entropy (PROTOCOL 10.2). */
-  readonly #unstored = new Map<string, { readonly stamp: RetainedStamp; readonly deliveredAtMs: number }>()
+  readonly #unstored = new Map<string, UnstoredWrite>()
   /** Set from the scheduling of a flush round until the members have responded. */
   #flush: Timer | undefined
   readonly #retryTimers = new Set<Timer>()
@@ -172,7 +179,8 @@ export class RetainedRepeats implements RepeatPort {
     if (qos === 0 && !match.subscriber.isConnected) return
     // The forward of a QoS 0 write is lost with its link. Any forward may have come before an older one that was not stored either.
     const last = this.#unstored.get(topic)
-    const mayBeMissed = last === undefined ? qos === 0 : compareStamps(last.stamp, stamp) !== 0
+    const mayBeLost = qos === 0 && (last === undefined || last.isRepeat === true)
+    const mayBeMissed = mayBeLost || (last !== undefined && compareStamps(last.stamp, stamp) !== 0)
     if (mayBeMissed && wasSubscribedAt(match, last?.deliveredAtMs ?? publishedAtMs))
       this.#postpone(match.subscriber, topic)
     this.#awaited.add(topic)
@@ -201,9 +209,9 @@ export class RetainedRepeats implements RepeatPort {
   }
 
   #noteIfUnstored(write: RetainedEntry): void {
-    const { topic, stamp } = write
+    const { topic, stamp, isRepeat } = write
     if (this.#stored.lacks(write)) {
-      this.#unstored.set(topic, { stamp, deliveredAtMs: this.#services.clock.now() })
+      this.#unstored.set(topic, { stamp, isRepeat, deliveredAtMs: this.#services.clock.now() })
       evictOldest(this.#unstored, UNSTORED_TOPICS_MAX)
     } else if (this.#unstored.size > 0) this.#unstored.delete(topic)
   }

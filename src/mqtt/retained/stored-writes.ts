@@ -84,10 +84,11 @@ export class StoredWrites {
     return latest === undefined || compareStamps(write.stamp, latest.stamp) >= 0
   }
 
-  /** True for a current write that this member has not stored, although it has its own index. */
+  /** True for a current write that this member has not stored, although it has its own index. One in `#ahead` is not stored. */
   lacks(write: RetainedEntry): boolean {
     if (this.#retained.latestChange.is(write) || this.#retained.sharing?.view !== undefined) return false
-    return this.#isNew(write)
+    const stored = this.#retained.entryOf(write.topic)
+    return stored === undefined || compareStamps(write.stamp, stored.stamp) > 0
   }
 
   /** True if a newer write is known to be the same for a subscriber, such as a will that two nodes have published. */
