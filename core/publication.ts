@@ -86,7 +86,7 @@ export interface Publication {
   /** Set during delivery for a retained QoS 2 write that its publisher has retransmitted to another node (PROTOCOL 10.13). */
   readonly isStoredAgain?: true
   /** Set on a topic's stored write that a session gets again (PROTOCOL 10.13). */
-  readonly isRepeat?: true
+  readonly isRepeat?: true | undefined
   /** Undefined until the ingress node assigns it. At QoS 0 only a will has one. */
   readonly id?: MessageId | undefined
   /** Set by the ingress node on a message that replaces its topic's retained message. */

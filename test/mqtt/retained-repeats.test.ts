@@ -215,6 +215,29 @@ describe('A subscriber’s last retained write', () => {
         assert.deepEqual(await received(), ['first', 'second'])
       })
 
+      for (const [outcome, hasNewer, last] of [
+        ['is repeated at QoS 0 once the tail has ended', false, 'stored'],
+        ['is not followed by a QoS 0 repeat that was outdated while it waited for the tail', true, 'newer'],
+      ] as const)
+        it(outcome, async () => {
+          const { queue } = session()
+          openTail()
+          await write('stored', 0)
+          deliverWrite('older', -10_000_000)
+          const position = queue.nextPosition
+          queue.holdFrom = position
+          queue.skipTo(position + 1) // leaves room for the tail
+          assert.deepEqual(await received(), ['stored', 'older'])
+          if (hasNewer) {
+            const publication = entryOf('newer', 1, harness.broker.retained.hybridClock.next())
+            session().addTail({ position, qos: 1, retain: false, subscriptionIdentifiers: [], publication })
+          }
+          queue.holdFrom = Infinity
+          session().history.tails = []
+          session().pump()
+          assert.deepEqual(await received(), ['stored', 'older', last])
+        })
+
       it('is not repeated ahead of the messages that the tail may still bring', async () => {
         const { retained } = harness.broker
         await publish(harness, device, 'other', 'in flight')

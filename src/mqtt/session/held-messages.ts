@@ -95,7 +95,7 @@ export class HeldMessages {
 
 /** A QoS 0 publication is valid only during its delivery. */
 function lasting(publication: Publication): Publication {
-  const { topic, retain, properties, expiresAtMs, publisher, stamp } = publication
+  const { topic, retain, properties, expiresAtMs, publisher, stamp, isRepeat } = publication
   const bytes = { payload: lastingPayload(publication), properties: properties && Buffer.from(properties) }
-  return { topic, ...bytes, qos: 0, retain, expiresAtMs, publisher, stamp }
+  return { topic, ...bytes, qos: 0, retain, expiresAtMs, publisher, stamp, isRepeat }
 }
