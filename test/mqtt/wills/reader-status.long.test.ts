@@ -84,7 +84,7 @@ describe('Device status on a worker without a retained index', () => {
       await world.clock.advance(40_000)
       const count = world.receivedBy('watcher').length
       await unblock('node-1')
-      const expected = clientId === undefined ? ['device-1', 'offline'] : ['device-1']
+      const expected = ['device-1', clientId === undefined ? 'offline' : 'online']
       assert.deepEqual(world.receivedBy('watcher').slice(count), expected)
     })
 })
