@@ -22,8 +22,11 @@ export function areSiblings(a: Pick<PeerAddress, 'addresses'>, b: Pick<PeerAddre
 export interface PeerListener {
   /** Called when all channels that the link carries are open in both directions. `features` is from the peer's hello. */
   onPeerUp(peer: PeerAddress, features: number): void
-  /** Called when the link is lost; no more frames arrive. Follows every `onPeerUp` unless the transport closes. */
-  onPeerDown(peer: PeerAddress): void
+  /**
+   * Called when the link is lost; no more frames arrive. Follows every `onPeerUp` unless the transport closes.
+   * The peer was last heard at most `silentMs` ago.
+   */
+  onPeerDown(peer: PeerAddress, silentMs: number): void
 }
 
 /**

@@ -67,6 +67,8 @@ export interface OwnCoverage {
   merge(other: RetainedCoverage): void
   /** Keeps the current period from growing beyond this time, because later changes may still be in a batch. Infinity lifts the limit. */
   limitTo(untilMs: number): void
+  /** Extends or shortens the coverage to this time, and lowers the limit to it. What it takes back is covered again once the limit rises. */
+  interruptAt(atMs: number): void
   /** Leaves a gap from the end of the current period to this time. */
   skipTo(atMs: number): void
   /** Like `current().forgottenMs`, but cheap enough to read for every entry. */

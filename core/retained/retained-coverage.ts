@@ -54,6 +54,12 @@ export function periodsUntil(periods: readonly Period[], endMs: number): Period[
     .map(([fromMs, toMs]) => [fromMs, Math.min(toMs, endMs)])
 }
 
+export function periodsAfter(periods: readonly Period[], startMs: number): Period[] {
+  return periods
+    .filter(([, toMs]) => toMs > startMs)
+    .map(([fromMs, toMs]) => [Math.max(fromMs, startMs), toMs])
+}
+
 /** Returns the coverage up to `endMs`. */
 export function coverageUntil(coverage: RetainedCoverage, endMs: number): RetainedCoverage {
   const periods = periodsUntil(coverage.periods, endMs)

@@ -117,11 +117,14 @@ export class BatchSender {
     this.#secondBackups?.clear()
   }
 
-  /** Sends the pending batches. Later messages are not deferred. */
+  /** Sends the pending batches, and then an empty one outside any stream, which tells the member that nothing follows. Later messages are not deferred. */
   stop(): void {
     this.#timer?.cancel()
     this.#backups = []
-    for (const stream of this.#streams.values()) if (stream.state !== 'closed') this.#close(stream)
+    for (const stream of this.#streams.values()) {
+      if (stream.state !== 'closed') this.#close(stream)
+      this.#send(stream)
+    }
   }
 
   /** Adds the message to the batches of members that only store it. Returns all other nodes that need it, including `interested`. */

@@ -1,9 +1,10 @@
 /**
- * Keeps this node's coverage from including a time for which another member may still hold deferred messages (PROTOCOL 10.2).
+ * Keeps this node's coverage from including a time for which another member may hold messages that have not arrived (PROTOCOL 10.2).
  *
  * An open stream of batches is complete up to its *watermark*, the time in its last batch. If its link is lost, each missing message that
  * was acknowledged is also on one other member. The stream therefore counts as complete once this node has compared with all of them,
  * or with its sender. A member whose machine has rebooted meanwhile does not count, because it may have lost its latest writes.
+ * A link that is lost without an open stream is treated alike. Its watermark is the time when the peer was last heard.
  */
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { Clock } from '../../core/ports/clock.ts'
@@ -18,7 +19,9 @@ interface OpenStream {
 }
 
 interface LostStream {
-  readonly sender: Incarnation
+  readonly incarnation: Incarnation
+  /** Undefined if this node does not compare with the sender. After a restart without a reboot, the sender still has its messages. */
+  readonly sender: Member | undefined
   readonly watermarkMs: number
   /** The latest stamp time that a lost message can have. */
   readonly endMs: number
@@ -33,6 +36,8 @@ export class BatchWatermarks {
   readonly #repairMs: number
   readonly #open = new Map<NodeId, OpenStream>()
   readonly #lost = new Set<LostStream>()
+  /** The linked peers that are stopping and have sent everything. */
+  readonly #finished = new Set<NodeId>()
   #members: readonly Member[] = []
 
   /** `repairMs` is the time allowed for the comparisons that follow the loss of a stream. */
@@ -48,20 +53,28 @@ export class BatchWatermarks {
   }
 
   /** Call after the entries of a batch were applied. */
-  received(from: NodeId, watermarkMs: number, isLast: boolean): void {
+  received(from: NodeId, watermarkMs: number, isLast: boolean, isEmpty: boolean): void {
+    if (isLast && isEmpty && !this.#open.has(from)) this.#finished.add(from)
     if (isLast) this.#open.delete(from)
     else this.#open.set(from, { watermarkMs, members: this.#members })
     this.update()
   }
 
-  linkDown({ nodeId: from, incarnation }: Pick<Member, 'nodeId' | 'incarnation'>): void {
-    const stream = this.#open.get(from)
-    if (stream === undefined) return
+  linkDown({ nodeId: from, incarnation }: Pick<Member, 'nodeId' | 'incarnation'>, silentMs: number): void {
+    const nowMs = this.#clock.wallNow()
+    // A message that was sent after the last input can have an earlier stamp, because of clock skew and time in transit.
+    const heardMs = Math.floor(nowMs - silentMs) - STAMP_AHEAD_MS_MAX
+    const { watermarkMs, members } = this.#open.get(from) ?? { watermarkMs: heardMs, members: [] }
     this.#open.delete(from)
-    const uncompared = [...stream.members, ...this.#members].filter(({ nodeId }) => nodeId !== from)
-    const endMs = this.#clock.wallNow() + STAMP_AHEAD_MS_MAX
+    const isFinished = this.#finished.delete(from)
+    this.#coverage.interruptAt(isFinished ? nowMs : Math.max(watermarkMs, heardMs) - 1)
+    const all = [...members, ...this.#members]
+    const sender = all.find(member => member.incarnation === incarnation)
+    const uncompared = all.filter(({ nodeId }) => nodeId !== from)
+    const endMs = nowMs + STAMP_AHEAD_MS_MAX
     const deadlineMs = this.#clock.now() + this.#repairMs
-    this.#lost.add({ sender: incarnation, watermarkMs: stream.watermarkMs, endMs, uncompared, deadlineMs })
+    if (!isFinished) this.#lost.add({ incarnation, sender, watermarkMs, endMs, uncompared, deadlineMs })
+    this.update()
   }
 
   /** Records that this node has all of the peer's messages that are stamped before `untilMs`. */
@@ -69,7 +82,9 @@ export class BatchWatermarks {
     const isOther = (member: Member): boolean => member.nodeId !== nodeId || member.lockId !== lockId
     for (const stream of this.#lost) {
       if (stream.endMs > untilMs) continue
-      stream.uncompared = stream.sender === incarnation ? [] : stream.uncompared.filter(isOther)
+      const isSender =
+        stream.incarnation === incarnation || (stream.sender !== undefined && !isOther(stream.sender))
+      stream.uncompared = isSender ? [] : stream.uncompared.filter(isOther)
     }
     if (this.#lost.size > 0) this.update()
   }

@@ -53,10 +53,10 @@ export class ClockSync {
         this.#unmeasured.set(peer.nodeId, { peer, features })
         this.#probe(peer.nodeId)
       },
-      onPeerDown: peer => {
+      onPeerDown: (peer, silentMs) => {
         this.#unmeasured.delete(peer.nodeId)
         this.#update()
-        for (const listener of this.#peerListeners) listener.onPeerDown(peer)
+        for (const listener of this.#peerListeners) listener.onPeerDown(peer, silentMs)
       },
     })
   }

@@ -119,7 +119,7 @@ export class RetainedSync {
     })
     components.clockSync.addPeerListener({
       onPeerUp: peer => this.#onPeerUp(peer),
-      onPeerDown: peer => this.#onPeerDown(peer),
+      onPeerDown: (peer, silentMs) => this.#onPeerDown(peer, silentMs),
     })
   }
 
@@ -143,6 +143,7 @@ export class RetainedSync {
 
   stop(): void {
     this.#timer?.cancel()
+    this.#timer = undefined
     this.#incarnations.clear() // further frames are ignored
     for (const peer of this.#peers.values()) peer.reset()
   }
@@ -232,10 +233,11 @@ export class RetainedSync {
     this.#sendDigest(peer)
   }
 
-  #onPeerDown({ nodeId, incarnation }: PeerAddress): void {
+  #onPeerDown({ nodeId, incarnation }: PeerAddress, silentMs: number): void {
     if (this.#links.get(nodeId)?.incarnation === incarnation) this.#links.delete(nodeId)
     this.#linkLostMs = this.#clock.wallNow()
-    this.#watermarks.linkDown({ nodeId, incarnation })
+    // After `stop`, the journal may be closed.
+    if (this.#timer !== undefined) this.#watermarks.linkDown({ nodeId, incarnation }, silentMs)
     for (const other of this.#peers.values()) {
       other.loss.failed(incarnation, this.#clock.wallNow())
       other.wasEqual = false
@@ -301,7 +303,7 @@ export class RetainedSync {
     if (entries === undefined) return false
     replica.hybridClock.follow(batch.time)
     for (const entry of entries) replica.applyUnrouted(entry, true)
-    this.#watermarks.received(from, wallMsOf(batch.time), batch.isLast)
+    this.#watermarks.received(from, wallMsOf(batch.time), batch.isLast, entries.length === 0)
     const link = this.#acknowledgementLinks.get(from)
     whenWritable(() => link?.send({ type: 'batchAck', time: replica.hybridClock.next() }))
     return true

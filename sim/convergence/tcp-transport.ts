@@ -132,7 +132,7 @@ export class TcpTransport implements PeerTransport {
     this.#write(link, 0, () => remote.disconnect(this.self.nodeId))
     output.close()
     this.#links.delete(nodeId)
-    for (const listener of this.#peerListeners) listener.onPeerDown(remote.self)
+    for (const listener of this.#peerListeners) listener.onPeerDown(remote.self, 0)
     this.#dial(remote.self)
   }
 

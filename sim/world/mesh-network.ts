@@ -107,6 +107,8 @@ class LinkEnd {
   #other!: LinkEnd
   #state: 'opening' | 'up' | 'closed' = 'opening'
   #lastReceivedMs: number
+  /** The world's time at which the last input that was read reached the machine. A paused process reads it later. */
+  #heardAtMs: number
   #heartbeatTimer: Timer | undefined
   #early: (() => void)[] = []
 
@@ -115,6 +117,7 @@ class LinkEnd {
     this.peer = peer
     this.#context = context
     this.#lastReceivedMs = owner.clock.now()
+    this.#heardAtMs = context.clock.now()
   }
 
   get isUp(): boolean {
@@ -157,7 +160,9 @@ class LinkEnd {
 
   /** Runs the task in this end's process. Holds it while the link is opening and drops it if the link is closed. */
   arrive(task: () => void): void {
+    const arrivedAtMs = this.#context.clock.now()
     this.owner.clock.deliver(() => {
+      this.#heardAtMs = arrivedAtMs
       if (this.#state === 'opening') this.#early.push(task)
       else if (this.#state === 'up') task()
     })
@@ -198,6 +203,11 @@ class LinkEnd {
     this.#pipe('control').push(HEARTBEAT_BYTES, () => this.#other.arrive(() => this.#other.markReceived()))
   }
 
+  keepAlive(): void {
+    this.#heardAtMs = this.#context.clock.now()
+    this.markReceived()
+  }
+
   markReceived(): void {
     this.#lastReceivedMs = this.owner.clock.now()
   }
@@ -225,7 +235,9 @@ class LinkEnd {
     this.owner.detach(this)
     if (wasUp && !this.owner.isClosed) {
       this.#context.trace?.detail(this.owner.nodeId, `link with ${this.peer.nodeId} is down`)
-      for (const listener of this.owner.peerListeners) listener.onPeerDown(this.peer)
+      const { clock, fixedDelayMs } = this.#context
+      const silentMs = fixedDelayMs ?? clock.now() - this.#heardAtMs
+      for (const listener of this.owner.peerListeners) listener.onPeerDown(this.peer, silentMs)
     }
     return true
   }
@@ -313,7 +325,7 @@ export class MeshTransport implements PeerTransport {
   }
 
   keepAlive(): void {
-    for (const end of this.#ends.values()) end.markReceived()
+    for (const end of this.#ends.values()) end.keepAlive()
   }
 
   hasEndTo(peerId: string): boolean {

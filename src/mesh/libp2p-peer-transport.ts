@@ -65,7 +65,7 @@ export class Libp2pPeerTransport implements PeerTransport {
     this.#components = components
     this.#options = options
     this.#heartbeat = components.clock.repeat(HEARTBEAT_MS, () => {
-      for (const { link } of [...this.#connectors.values()]) link?.beat()
+      for (const { link } of [...this.#connectors.values()]) link?.beat(components.clock.now())
     })
     this.#linkListener = {
       onUp: link => this.#onUp(link),
@@ -242,7 +242,8 @@ export class Libp2pPeerTransport implements PeerTransport {
 
   #onDown(link: PeerLink, wasUp: boolean): void {
     if (!wasUp || this.#closed) return
-    for (const listener of this.#peerListeners) listener.onPeerDown(link.peer)
+    const silentMs = this.#components.clock.now() - link.heardAtMs
+    for (const listener of this.#peerListeners) listener.onPeerDown(link.peer, silentMs)
   }
 
   #onFrame(link: PeerLink, channel: PeerChannel, frame: Uint8Array): void {

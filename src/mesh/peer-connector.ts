@@ -153,6 +153,7 @@ export class PeerConnector {
     const link = new PeerLink({
       id,
       peer: this.peer,
+      createdAtMs: clock.now(),
       isOpener: this.#isOpener,
       hello: encodeHello({
         wireVersion: LINK_WIRE_VERSION,

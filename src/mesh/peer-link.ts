@@ -13,6 +13,7 @@ export interface PeerLinkListener {
 export interface PeerLinkOptions {
   readonly id: string
   readonly peer: PeerAddress
+  readonly createdAtMs: number
   /** True if this end opened the streams. */
   readonly isOpener: boolean
   /** This node's hello for this link, encoded. */
@@ -47,6 +48,8 @@ export class PeerLink {
   readonly id: string
   readonly peer: PeerAddress
   features = 0
+  /** Input arrived after this monotonic time. Only `beat` advances it, because input that is read after a pause may be old. */
+  heardAtMs: number
   /** Set by the caller that has scheduled `flush`, which clears it. */
   isFlushDue = false
   #state: 'handshaking' | 'up' | 'closed' = 'handshaking'
@@ -54,6 +57,7 @@ export class PeerLink {
   readonly #streams = new Map<PeerChannel, ChannelStream>()
   /** The bytes that all streams had received at the last `beat`. */
   #receivedBytes = 0
+  #beatAtMs: number
   #silentBeats = 0
   #slowBeatsLeft = 0
   /** True if `flush` was called since the last `beat`. That indicates traffic, so no heartbeat is needed. */
@@ -68,6 +72,7 @@ export class PeerLink {
     this.#options = options
     this.id = options.id
     this.peer = options.peer
+    this.heardAtMs = this.#beatAtMs = options.createdAtMs
   }
 
   get isUp(): boolean {
@@ -135,9 +140,11 @@ export class PeerLink {
    * Call at a fixed interval. Sends a heartbeat if needed, and closes the link after too many calls without any
    * input. It counts calls, not time, so that a process resuming from a pause first reads what arrived meanwhile.
    */
-  beat(): void {
+  beat(nowMs: number): void {
     if (this.#state !== 'up') return
     this.#countSilence()
+    if (this.#silentBeats === 0) this.heardAtMs = this.#beatAtMs
+    this.#beatAtMs = nowMs
     if (this.#silentBeats >= (this.#slowBeatsLeft > 0 ? SLOW_SILENT_BEATS_MAX : SILENT_BEATS_MAX)) {
       this.close('heartbeat timeout')
       return

@@ -39,7 +39,7 @@ describe('AttachedPayloads', () => {
     assert.equal(link.send(), 'refused')
     link.isFull = false
     assert.deepEqual([link.send(), link.send()], ['bytes', 'id'])
-    link.listener?.onPeerDown(PEER)
+    link.listener?.onPeerDown(PEER, 0)
     assert.deepEqual([link.send(), link.send()], ['bytes', 'id'])
   })
 

@@ -18,11 +18,16 @@ function framed(frame: Uint8Array): Buffer {
 describe('the heartbeat timeout of a link', () => {
   let link: PeerLink
   let receive: (bytes: Uint8Array) => void
+  let nowMs: number
+
+  const beat = (): void => link.beat((nowMs += 1000))
 
   beforeEach(() => {
+    nowMs = 0
     link = new PeerLink({
       id: 'link',
       peer: { nodeId: 'peer', incarnation: 1, peerId: 'peer', addresses: [] },
+      createdAtMs: nowMs,
       isOpener: false,
       hello: Uint8Array.of(1),
       verify: () => undefined,
@@ -38,18 +43,18 @@ describe('the heartbeat timeout of a link', () => {
     )
     link.add('session', stream)
     receive(framed(encodeReady()))
-    link.beat()
+    beat()
   })
 
   function heartbeatAfter(silentBeats: number): void {
-    for (let beat = 0; beat < silentBeats; beat++) link.beat()
+    for (let count = 0; count < silentBeats; count++) beat()
     receive(framed(new Uint8Array(0)))
-    link.beat()
+    beat()
   }
 
   function beatsUntilClosed(): number {
     let beats = 0
-    for (; link.isUp && beats < 100; beats++) link.beat()
+    for (; link.isUp && beats < 100; beats++) beat()
     return beats
   }
 
@@ -69,10 +74,17 @@ describe('the heartbeat timeout of a link', () => {
     assert.equal(beatsUntilClosed(), 5)
   })
 
+  it('leaves the time of the beat before the last input', () => {
+    const beforeMs = nowMs
+    heartbeatAfter(0)
+    beatsUntilClosed()
+    assert.equal(link.heardAtMs, beforeMs)
+  })
+
   it('does not expire while a frame is arriving slowly', () => {
     for (const byte of framed(new Uint8Array(30))) {
       receive(Uint8Array.of(byte))
-      link.beat()
+      beat()
     }
     assert(link.isUp)
   })

@@ -12,6 +12,7 @@ import {
   covers,
   isReaderCoverage,
   NO_COVERAGE,
+  periodsAfter,
   periodsUntil,
   READER_COVERAGE,
   union,
@@ -79,19 +80,28 @@ export class CoverageTracker implements OwnCoverage {
       return this.#coverage
     }
     const nowMs = this.#clock.wallNow()
-    const sinceMs = nowMs - (this.#receivedUntilMs ?? Infinity)
-    const isContinued = sinceMs >= 0 && sinceMs < this.#reception.pauseMsMin
+    const isContinued = this.#continuesUntil(nowMs)
+    if (!isContinued) this.#saveDueMs = 0
+    this.#receive(isContinued ? this.#continuesAtMs : nowMs, nowMs)
+    return this.#coverage
+  }
+
+  #continuesUntil(atMs: number): boolean {
+    const sinceMs = atMs - (this.#receivedUntilMs ?? Infinity)
+    return sinceMs >= 0 && sinceMs < (this.#reception?.pauseMsMin ?? 0)
+  }
+
+  /** Covers this period and the withheld ones, as far as the limit allows. */
+  #receive(fromMs: number, endMs: number): void {
     const { periods, forgottenMs, joinedMs } = this.#coverage
-    this.#receivedUntilMs = nowMs
-    const [fromMs, toMs] = [isContinued ? this.#continuesAtMs : nowMs, Math.min(nowMs, this.#limitMs)]
+    this.#receivedUntilMs = endMs
+    const toMs = Math.min(endMs, this.#limitMs)
     this.#continuesAtMs = Math.max(fromMs, toMs)
-    const added = periodsUntil([...this.#withheld, [fromMs, nowMs]], toMs)
+    const added = periodsUntil([...this.#withheld, [fromMs, endMs]], toMs)
     this.#withheld = this.#withheld.filter(([, untilMs]) => untilMs > toMs)
     this.#ownPeriods = union(this.#ownPeriods, added)
-    this.#coverage = { periods: union(periods, added), forgottenMs, joinedMs: Math.min(joinedMs, nowMs) }
-    if (!isContinued) this.#saveDueMs = 0
-    if (joinedMs > nowMs) this.#write(this.#coverage)
-    return this.#coverage
+    this.#coverage = { periods: union(periods, added), forgottenMs, joinedMs: Math.min(joinedMs, endMs) }
+    if (joinedMs > endMs) this.#write(this.#coverage)
   }
 
   get isOfReader(): boolean {
@@ -112,10 +122,24 @@ export class CoverageTracker implements OwnCoverage {
     if (hasSwitched) this.save()
   }
 
+  interruptAt(atMs: number): void {
+    if (this.#continuesUntil(atMs)) this.#receive(this.#continuesAtMs, atMs)
+    // Coverage of the future dates from before the clock was set back, so the interruption does not concern it.
+    const nowMs = this.#clock.wallNow()
+    const rest = (all: readonly Period[]): Period[] =>
+      union(periodsUntil(all, atMs), periodsAfter(all, nowMs))
+    const { periods } = this.#coverage
+    this.#withheld.push(...periodsAfter(periodsUntil(periods, nowMs), atMs))
+    this.#ownPeriods = rest(this.#ownPeriods)
+    this.#coverage = { ...this.#coverage, periods: rest(periods) }
+    this.#limitMs = Math.min(this.#limitMs, atMs)
+    this.save()
+  }
+
   skipTo(atMs: number): void {
     this.current()
     this.#continuesAtMs = Math.max(this.#continuesAtMs, atMs)
-    this.#withheld = []
+    this.#withheld = periodsAfter(this.#withheld, atMs)
   }
 
   merge(other: RetainedCoverage): void {
