@@ -249,8 +249,13 @@ export class LocalRouter {
     }
   }
 
-  /** Offers a forward that has expired to the matching sessions; see `LocalDelivery.deliverExpired`. */
+  /**
+   * Offers a forward that has expired to the matching sessions; see `LocalDelivery.deliverExpired`. Its id counts as delivered: time on a
+   * link does not count towards expiry, so a copy on a slower path could otherwise be delivered after the publisher's later messages.
+   */
   deliverExpired(publication: Publication, sender: Sender): void {
+    const { id, qos } = publication
+    if (id !== undefined && !this.seen.has(id)) this.seen.add(id, isRelayed(id, sender), qos === 2)
     for (const match of this.#index.match(publication.topic))
       match.subscriber.deliverExpired?.(publication, match, sender.nodeId)
   }

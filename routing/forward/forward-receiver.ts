@@ -176,18 +176,13 @@ export class ForwardReceiver {
     const { nodeId } = from
     const { journal } = this.#components
     const { incoming } = sender
-    const { sequence, publication } = decoded
+    const { sequence } = decoded
     if (sequence > 0 && !incoming.isNew(sequence)) {
       this.stats.duplicates++
       return
     }
     this.stats.received++
-    const isExpired = publication.expiresAtMs !== undefined && publication.expiresAtMs <= nowMs
-    if (isExpired) {
-      this.stats.expired++
-      if (sequence > 0 && decoded.target === undefined)
-        this.#components.local.deliverExpired(publication, from)
-    }
+    const isExpired = this.#takeIfExpired(from, decoded, nowMs)
     const storeSequence = this.#isTraced(frame)
       ? this.#deliverTraced(from, frame, decoded, isExpired)
       : isExpired
@@ -220,15 +215,20 @@ export class ForwardReceiver {
 
   /** Delivers a pending forward for this node that arrived with its migrating publisher. Returns the journal sequence to await. */
   takePendingForward({ frame, expiresAtMs }: PendingForward, publisher: ClientId): number {
-    const { timeline } = this.#components
     stampPublish(frame, 1, 0)
-    const publication = decodePublish(frame, 0, publisher)?.publication
-    if (publication?.id === undefined) return 0
-    if (expiresAtMs !== undefined && expiresAtMs <= timeline.now()) {
-      this.stats.expired++
-      return 0
-    }
-    return this.#deliver(NO_SENDER, { publication: { ...publication, expiresAtMs }, target: undefined }) ?? 0
+    const decoded = decodePublish(frame, 0, publisher)
+    if (decoded?.publication.id === undefined) return 0
+    const publication = { ...decoded.publication, expiresAtMs }
+    if (this.#takeIfExpired(NO_SENDER, { ...decoded, publication }, this.#components.timeline.now())) return 0
+    return this.#deliver(NO_SENDER, { publication, target: undefined }) ?? 0
+  }
+
+  /** Returns false if the forward has not expired. */
+  #takeIfExpired(from: Sender, { publication, sequence, target }: ForwardedPublish, nowMs: number): boolean {
+    if (publication.expiresAtMs === undefined || publication.expiresAtMs > nowMs) return false
+    this.stats.expired++
+    if (sequence > 0 && target === undefined) this.#components.local.deliverExpired(publication, from)
+    return true
   }
 
   #isTraced(frame: Uint8Array): boolean {
