@@ -2,13 +2,13 @@
  * Keeps this node's coverage from including a time for which another member may hold messages that have not arrived (PROTOCOL 10.2).
  *
  * An open stream of batches is complete up to its *watermark*, the time in its last batch. If its link is lost, each missing message that
- * was acknowledged is also on one other member. The stream therefore counts as complete once this node has compared with all of them,
- * or with its sender. A member whose machine has rebooted meanwhile does not count, because it may have lost its latest writes.
+ * was acknowledged is also on one other member. The stream therefore counts as complete once this node has compared with all that can
+ * have one, or with its sender. A member whose machine has rebooted meanwhile does not count, because it may have lost its latest writes.
  * A link that is lost without an open stream is treated alike. Its watermark is the time when the peer was last heard.
  */
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { Clock } from '../../core/ports/clock.ts'
-import type { Member } from '../../core/ports/membership.ts'
+import { machineOf, type Member } from '../../core/ports/membership.ts'
 import type { OwnCoverage } from '../../core/ports/retained.ts'
 import { STAMP_AHEAD_MS_MAX } from '../../core/hybrid-clock.ts'
 
@@ -25,7 +25,11 @@ interface LostStream {
   readonly watermarkMs: number
   /** The latest stamp time that a lost message can have. */
   readonly endMs: number
+  /** The members that can have the second copy of a lost message. */
+  readonly backups: readonly Member[]
   uncompared: readonly Member[]
+  /** A comparison counts only if it reaches this wall clock time. */
+  dueMs: number
   /** Monotonic time after which the coverage continues with a gap. */
   readonly deadlineMs: number
 }
@@ -39,6 +43,7 @@ export class BatchWatermarks {
   /** The linked peers that are stopping and have sent everything. */
   readonly #finished = new Set<NodeId>()
   #members: readonly Member[] = []
+  #readers: readonly Member[] = []
 
   /** `repairMs` is the time allowed for the comparisons that follow the loss of a stream. */
   constructor(coverage: OwnCoverage, clock: Clock, repairMs: number) {
@@ -47,9 +52,11 @@ export class BatchWatermarks {
     this.#repairMs = repairMs
   }
 
-  /** Replaces the peers (excluding this node). */
-  setMembers(members: readonly Member[]): void {
+  /** Replaces the peers (excluding this node). Of `all`, it compares with `members`. */
+  setMembers(members: readonly Member[], all: readonly Member[]): void {
     this.#members = members.filter(({ state, standIn }) => state !== 'joining' && standIn === undefined)
+    this.#readers = all.filter(({ retainedRole }) => retainedRole === 'reader')
+    this.#replaceReaders()
   }
 
   /** Call after the entries of a batch were applied. */
@@ -70,18 +77,48 @@ export class BatchWatermarks {
     this.#coverage.interruptAt(isFinished ? nowMs : Math.max(watermarkMs, heardMs) - 1)
     const all = [...members, ...this.#members]
     const sender = all.find(member => member.incarnation === incarnation)
-    const uncompared = all.filter(({ nodeId }) => nodeId !== from)
+    const isElsewhere = (member: Member): boolean =>
+      machineOf(member) !== machineOf(sender ?? { nodeId: from })
+    // A batched message has its second copy on the sender's machine only if there is no other (see `backupCandidates`).
+    const isBackupElsewhere = members.some(member => isElsewhere(member) && member.health === undefined)
+    const backups = all.filter(
+      member => member.nodeId !== from && (!isBackupElsewhere || isElsewhere(member)),
+    )
     const endMs = nowMs + STAMP_AHEAD_MS_MAX
     const deadlineMs = this.#clock.now() + this.#repairMs
-    if (!isFinished) this.#lost.add({ incarnation, sender, watermarkMs, endMs, uncompared, deadlineMs })
+    if (!isFinished)
+      this.#lost.add({
+        incarnation,
+        sender,
+        watermarkMs,
+        endMs,
+        backups,
+        uncompared: backups,
+        dueMs: endMs,
+        deadlineMs,
+      })
+    this.#replaceReaders()
     this.update()
+  }
+
+  /** A worker that has become a reader compares no more. Its first worker has its messages by now, but may have lacked them earlier. */
+  #replaceReaders(): void {
+    const isReader = (member: Member): boolean =>
+      this.#readers.some(({ incarnation }) => incarnation === member.incarnation)
+    for (const stream of this.#lost) {
+      const machines = stream.uncompared.filter(isReader).map(machineOf)
+      if (machines.length === 0) continue
+      const firstWorkers = stream.backups.filter(({ nodeId }) => machines.includes(nodeId))
+      stream.uncompared = [...stream.uncompared.filter(member => !isReader(member)), ...firstWorkers]
+      stream.dueMs = Math.max(stream.dueMs, this.#clock.wallNow())
+    }
   }
 
   /** Records that this node has all of the peer's messages that are stamped before `untilMs`. */
   compared({ nodeId, incarnation, lockId }: Member, untilMs: number): void {
     const isOther = (member: Member): boolean => member.nodeId !== nodeId || member.lockId !== lockId
     for (const stream of this.#lost) {
-      if (stream.endMs > untilMs) continue
+      if (stream.dueMs > untilMs) continue
       const isSender =
         stream.incarnation === incarnation || (stream.sender !== undefined && !isOther(stream.sender))
       stream.uncompared = isSender ? [] : stream.uncompared.filter(isOther)

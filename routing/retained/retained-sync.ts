@@ -162,7 +162,7 @@ export class RetainedSync {
       peer.reset()
       this.#peers.delete(nodeId)
     }
-    this.#watermarks.setMembers(members)
+    this.#watermarks.setMembers(members, all)
     for (const member of members) {
       const { nodeId, incarnation } = member
       if (this.#peers.has(nodeId)) continue
