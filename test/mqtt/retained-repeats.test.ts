@@ -305,6 +305,23 @@ describe('A subscriber’s last retained write', () => {
       assert.deepEqual(payloadsOf(await receiveAll(harness, newcomer)), ['stored'])
     })
 
+    it('is repeated after an older one although the awaited forward reaches only another subscriber', async () => {
+      const { retained, sessions } = harness.broker
+      const other = await harness.connect('other', PERSISTENT)
+      await harness.subscribe(other, '#')
+      await harness.clock.advance(1000)
+      const entry = entryOf('stored', 1, retained.hybridClock.next())
+      Object.assign(harness.forwarder, { whenFlushed: (onProgress: (offline: []) => void) => onProgress([]) })
+      retained.applyUnrouted(entry)
+      deliverWrite('older', -10_000_000)
+      // A session skips a forward that it has received on its previous node.
+      const session = sessions.held.get('other') ?? assert.fail()
+      session.deliver(entry, session.subscriptions.get('#') ?? assert.fail())
+      await harness.clock.advance(5000)
+      assert.deepEqual(await received(), ['older', 'stored'])
+      assert.deepEqual(payloadsOf(await receiveAll(harness, other)), ['stored'])
+    })
+
     it('is a deletion that is stored while the payload for a repeat is being read', async () => {
       const { retained } = harness.broker
       await write('stored', 1)

@@ -98,8 +98,9 @@ export class RetainedRepeats implements RepeatPort {
       this.#noteIfUnstored(write)
       if (isTombstone(write) && this.#retained.sharing?.view === undefined)
         this.#stored.noteReceived(write, session)
-      if (this.#awaited.size > 0 && write.isRepeat !== true && this.#awaited.delete(topic))
-        this.#postponed.delete(topic)
+      // A session that has had the write on another node skips the forward, so its postponed repeat still needs the flush.
+      if (this.#awaited.size > 0 && write.isRepeat !== true && !this.#postponed.has(topic))
+        this.#awaited.delete(topic)
     } else if (this.#stored.hasSameContent(write)) this.#settle(session, topic)
     // A waiting write is reported again when it is sent.
     else if (isSent || this.#mayRepeatEarly(session, topic)) this.#repeat(session, topic)
@@ -219,7 +220,8 @@ export class RetainedRepeats implements RepeatPort {
   #settle(session: Recipient, topic: string): void {
     if (this.#outdated.size > 0) this.#outdated.get(session)?.delete(topic)
     if (this.#due.size > 0) this.#due.get(topic)?.delete(session)
-    if (this.#postponed.size > 0) this.#postponed.get(topic)?.delete(session)
+    const postponed = this.#postponed.size > 0 ? this.#postponed.get(topic) : undefined
+    if (postponed?.delete(session) === true && postponed.size === 0) this.#postponed.delete(topic)
   }
 
   #postpone(session: Recipient, topic: string): void {
