@@ -16,7 +16,9 @@ import type { RetainedEntry, RetainedReplica } from '../../core/ports/retained.t
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import { STAMP_AHEAD_MS_MAX, timeOfWallMs, wallMsOf } from '../../core/hybrid-clock.ts'
 import { limits } from '../../core/limits.ts'
+import type { RetainedStamp } from '../../core/publication.ts'
 import { isTombstone } from '../../core/retained/retained-entry.ts'
+import { mayBeFrom } from '../../core/retained/retained-origin.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import { FramePump } from '../wire/frame-pump.ts'
 import {
@@ -205,6 +207,18 @@ export class RetainedSync {
 
   agreedUntilMs(nodeId: NodeId): number {
     return this.#peers.get(nodeId)?.agreedUntilMs ?? 0
+  }
+
+  /**
+   * True if this node has had the message or a later write, because it agrees with the peer that stamped it. The link must be older than
+   * the message: a peer that was cut off may have discarded its own message, of which the forward is then the last copy.
+   */
+  hasHad({ time, origin }: RetainedStamp): boolean {
+    const stampMs = wallMsOf(time)
+    return [...this.#links].some(
+      ([nodeId, { incarnation, sinceMs }]) =>
+        mayBeFrom(origin, incarnation) && sinceMs < stampMs && stampMs < this.agreedUntilMs(nodeId),
+    )
   }
 
   /** The earliest `agreedUntilMs` of the linked peers; 0 if there is none. */

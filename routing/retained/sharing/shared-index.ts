@@ -39,7 +39,7 @@ export interface SharingComponents
   readonly batches: Pick<BatchSender, 'distribute' | 'flushMatching'>
   readonly sync: Pick<
     RetainedSync,
-    'setMembers' | 'agreedUntilMs' | 'allAgreedUntilMs' | 'isSynchronized' | 'clockComplaints'
+    'setMembers' | 'hasHad' | 'agreedUntilMs' | 'allAgreedUntilMs' | 'isSynchronized' | 'clockComplaints'
   >
   /** Publishes the role in the member record. */
   readonly announce: (role: RetainedRole | undefined) => void
@@ -315,13 +315,13 @@ export class SharedIndex implements RetainedSharing {
 
   /** Takes a forwarded message. Returns true if its acceptance must wait for the journal. */
   apply(entry: RetainedEntry): boolean {
-    const { replica } = this.#context
+    const { replica, sync } = this.#context
     this.#reader?.routed(entry)
     if (this.role === 'reader') {
       replica.hybridClock.observe(entry.stamp.time)
       return false
     }
-    const isNew = replica.applyForwarded(entry)
+    const isNew = replica.applyForwarded(entry, sync)
     if (isNew) this.source.changed(entry)
     // A reader or source may have sent the same message a moment ago, in which case it is not committed yet.
     return isNew || this.source.readerCount > 0 || this.#reader !== undefined

@@ -11,6 +11,7 @@ import type { IndexSummary, SharingFrame } from '../../wire/retained-frame-codec
 import type { EntrySource } from '../entry-frames.ts'
 import type { RetainedLinks } from '../retained-links.ts'
 import type { RetainedPlacement } from '../retained-placement.ts'
+import type { RetainedSync } from '../retained-sync.ts'
 import type { ForwardBarrier } from './forward-barrier.ts'
 
 /** The retained messages that this member stores itself. */
@@ -21,7 +22,7 @@ interface OwnMessages extends RetainedReplica, RetainedUsage {
   cursor(filter: string): RetainedCursor
   entries(): Iterator<RetainedEntry | undefined>
   isCurrent(entry: RetainedEntry): boolean
-  applyForwarded(entry: RetainedEntry): boolean
+  applyForwarded(entry: RetainedEntry, links: Pick<RetainedSync, 'hasHad'>): boolean
   complete(topic: string, done: (whole: Publication | undefined) => void, isBulk: boolean): void
 }
 

@@ -216,14 +216,17 @@ export class RetainedMessages implements RetainedReplica {
   /**
    * Like `apply`, for a message that a peer forwarded. An outbox may deliver it after a deletion whose tombstone is gone. If this node
    * was offline when the message was published, anti-entropy decides instead, because the sender still has the message or knows better.
+   * The same applies if `links` shows that this node has already had the message.
    */
-  applyForwarded(entry: RetainedEntry): boolean {
+  applyForwarded(entry: RetainedEntry, links?: { hasHad(stamp: RetainedStamp): boolean }): boolean {
     const stampMs = wallMsOf(entry.stamp.time)
     const expiredMs = this.#services.clock.wallNow() - this.tombstoneTtlMs
     const forgottenMs = Math.max(this.coverage.forgottenMs, expiredMs)
     const mayBeDeleted = stampMs <= forgottenMs && this.entryOf(entry.topic) === undefined
+    const isIgnored =
+      mayBeDeleted && (this.coverage.wasOfflineAt(stampMs) || links?.hasHad(entry.stamp) === true)
     // A will is cached, so that `repeatsWill` recognizes it.
-    if (!mayBeDeleted || !this.coverage.wasOfflineAt(stampMs)) return this.apply(entry, isWillId(entry.id))
+    if (!isIgnored) return this.apply(entry, isWillId(entry.id))
     if (!isTombstone(entry)) this.onIgnored?.(entry)
     return false
   }

@@ -268,6 +268,36 @@ describe('retained messages after an absence that outlasts tombstones', () => {
     assertAllHave({})
   })
 
+  it('stay deleted when a congested link delivers the deleted message to a node that was never absent', async () => {
+    await start('a', 'b')
+    publish('a', 'deleted', 'value')
+    const delayed = node('a').messages.entryOf('deleted')?.whole as RetainedEntry
+    publish('a', 'deleted', '')
+    await outlastTombstones()
+    node('b').messages.applyForwarded(delayed, node('b').sync)
+    await settle()
+    assertAllHave({})
+  })
+
+  it('survive if the forward from a node that was cut off arrives after the comparison', async () => {
+    await start('a', 'away')
+    const [a, away] = [node('a'), node('away')]
+    away.isReceiving = false
+    for (const alone of [a, away]) meet([alone])
+    await settle()
+    away.publish('own', 'value')
+    const spooled = away.messages.entryOf('own')?.whole as RetainedEntry
+    await settle()
+    a.publish('deleted', '')
+    await outlastTombstones()
+    away.isReceiving = true
+    meet([a, away])
+    await settle()
+    a.messages.applyForwarded(spooled, a.sync)
+    await settle()
+    assertAllHave({ own: 'value' })
+  })
+
   it('survive if only the returning node ever had them', async () => {
     await startWithData('a', 'last')
     await kill('a')
