@@ -172,7 +172,8 @@ export class Coordinator {
         this.knownNodes.onRegistered(member, revision)
       },
       staysWithoutKey: (id, incarnation) =>
-        grantor.isGranted({ nodeId: id, incarnation }) || (presence.isStoreSlow && transport.isUp(id)),
+        !(this.knownNodes.retired.has(id) && this.knownNodes.isOver(id, incarnation)) &&
+        (grantor.isGranted({ nodeId: id, incarnation }) || (presence.isStoreSlow && transport.isUp(id))),
       onChanged: () => this.#onMembersChanged(),
       onKeyAbsent: (key, revision) => {
         if (key === registration.key) presence.onKeyAbsent(revision)
@@ -185,6 +186,7 @@ export class Coordinator {
     )
     const { memberHorizonMs = limits.memberHorizonMs } = options
     this.knownNodes = new KnownNodes({ ...context, memberHorizonMs, epoch: () => epoch.current }, () => {
+      membership.dropLapsed()
       this.#observeOwners()
       this.ownership.claims.reviewWaits()
       this.#emit(listener => listener.onKnownNodesChanged?.())
