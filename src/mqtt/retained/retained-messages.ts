@@ -41,6 +41,7 @@ import {
 } from '../../../core/retained/retained-entry.ts'
 import { BackgroundScans } from './background-scans.ts'
 import { CoverageTracker, estimatedCoverage } from './coverage-tracker.ts'
+import { expiryScan } from './expiry-scan.ts'
 import { LatestChange } from './latest-change.ts'
 import { RetainedLimits } from './retained-limits.ts'
 import { RetainedTombstones } from './retained-tombstones.ts'
@@ -392,28 +393,11 @@ export class RetainedMessages implements RetainedReplica {
     return message !== undefined && isEntry(message) ? message : this.tombstones.get(topic)
   }
 
-  /** Removes expired and excess tombstones. An expired message becomes one, or a node with the topic's previous message would restore that. */
+  /** Starts an `expiryScan`, unless another scan is running. */
   sweep(tombstonesUntilMs = this.#services.timeline.now()): void {
-    if (this.#scans.isIdle) this.#scans.run(this.#expire(tombstonesUntilMs))
-  }
-
-  *#expire(tombstonesUntilMs: number): Generator<void> {
-    const { clock, timeline } = this.#services
-    const wallMs = clock.wallNow() - (timeline.now() - tombstonesUntilMs)
-    for (const topic of this.#index.expiredAt(timeline.now())) {
-      const entry = topic === undefined ? undefined : this.entryOf(topic)
-      if (entry !== undefined) this.#store(expiryOf(entry))
-      else if (topic !== undefined) this.discard(topic)
-      yield
-    }
-    for (const tombstone of this.tombstones.due(tombstonesUntilMs, wallMs)) {
-      if (tombstone !== undefined) {
-        // Saved first, so that no crash leaves a deletion without either record of it.
-        this.coverage.forgot(wallMsOf(tombstone.stamp.time))
-        this.discard(tombstone.topic)
-      }
-      yield
-    }
+    const store = (entry: RetainedEntry): void => this.#store(entry)
+    if (this.#scans.isIdle)
+      this.#scans.run(expiryScan(this, this.#index, this.#services, tombstonesUntilMs, store))
   }
 
   clockConfirmed(): void {
