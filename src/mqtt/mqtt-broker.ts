@@ -161,6 +161,8 @@ export class MqttBroker {
     else await this.#preload(restore, queuedMax, whenPromoted)
     if (this.#ports.room.isHeapAmple === false) this.#loadColdSessions()
     this.sessions.wills.restored(retainedAtMs)
+    // Without the sweep that it has missed, this node would disagree with its peers until the next one.
+    this.retained.sweep(this.#ports.timeline.now() - (this.#ports.clock.wallNow() % SWEEP_RETAINED_MS))
     return delivered
   }
 

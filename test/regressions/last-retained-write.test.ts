@@ -81,6 +81,54 @@ describe('A subscriber’s last retained write after a long outage', () => {
       })
     })
 
+  describe('after a queued message that is older than the tombstones', () => {
+    let watcher: SimClient
+
+    async function whileOffline(act: () => unknown): Promise<void> {
+      world = await ClusterWorld.start(1, { retained: { retainedTombstoneTtlMs: TOMBSTONE_TTL_MS } })
+      await world.clock.advance(20_000)
+      watcher = await world.subscribe('watcher', 'node-0', 'light')
+      writer = await world.connect('writer', 'node-1')
+      watcher.dropConnection(false)
+      await world.clock.advance(5000)
+      writer.publish('light', 1, { retain: true })
+      await act()
+      await world.clock.advance(FORGET_MS)
+    }
+
+    async function reconnect(): Promise<void> {
+      watcher.connect('node-0')
+      await world.clock.advance(20_000)
+    }
+
+    for (const qos of [0, 1] as const)
+      it(`is a single deletion if that has followed at QoS ${qos}`, async () => {
+        await whileOffline(() => writer.publish('light', qos, { retain: true, isEmpty: true }))
+        await reconnect()
+        assert.deepEqual(received(), ['writer-1', ''])
+      })
+
+    it('is that message if it is still stored', async () => {
+      await whileOffline(() => writer.publish('other', 1, { retain: true, isEmpty: true }))
+      await reconnect()
+      assert.deepEqual(received(), ['writer-1'])
+    })
+
+    it('is a deletion before the next sweep, although a node has started with an expired tombstone', async () => {
+      await whileOffline(async () => {
+        writer.publish('light', 0, { retain: true, isEmpty: true })
+        await world.clock.advance(5000)
+        world.node('node-2').shouldRestart = false
+        world.node('node-2').crash('killed by the test')
+      })
+      await world.clock.advance(61_000 - (world.clock.wallNow() % 60_000))
+      world.node('node-2').boot()
+      await world.clock.advance(15_000)
+      await reconnect()
+      assert.deepEqual(received(), ['writer-1', ''])
+    })
+  })
+
   it('is the stored one after a publisher has retransmitted an older QoS 2 write to a restarted worker without an index', async () => {
     world = await ClusterWorld.start(1, { workers: 2, retained: { isIndexShared: true } })
     await world.clock.advance(20_000)

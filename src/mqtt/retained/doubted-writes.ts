@@ -82,6 +82,13 @@ export class DoubtedWrites {
     else doubt.sessions.add(session)
   }
 
+  /** Like `delivered`, for a write that has waited. A queue can outlast the tombstone of a deletion that it does not contain. */
+  sentFromQueue(session: Recipient, write: RetainedEntry): void {
+    if (this.#retained.sharing?.view !== undefined) return
+    if (!isTombstone(write) && this.#retained.mayBeDeleted(write)) this.add(write, [session])
+    else this.delivered(session, write)
+  }
+
   #schedule(): void {
     if (this.#doubts.size > 0)
       this.#timer ??= this.#services.clock.schedule(CHECK_INTERVAL_MS, () => this.#check())

@@ -221,15 +221,19 @@ export class RetainedMessages implements RetainedReplica {
    */
   applyForwarded(entry: RetainedEntry, links?: { hasHad(stamp: RetainedStamp): boolean }): boolean {
     const stampMs = wallMsOf(entry.stamp.time)
-    const expiredMs = this.#services.clock.wallNow() - this.tombstoneTtlMs
-    const forgottenMs = Math.max(this.coverage.forgottenMs, expiredMs)
-    const mayBeDeleted = stampMs <= forgottenMs && this.entryOf(entry.topic) === undefined
     const isIgnored =
-      mayBeDeleted && (this.coverage.wasOfflineAt(stampMs) || links?.hasHad(entry.stamp) === true)
+      this.mayBeDeleted(entry) && (this.coverage.wasOfflineAt(stampMs) || links?.hasHad(entry.stamp) === true)
     // A will is cached, so that `repeatsWill` recognizes it.
     if (!isIgnored) return this.apply(entry, isWillId(entry.id))
     if (!isTombstone(entry)) this.onIgnored?.(entry)
     return false
+  }
+
+  /** True for a write to an unknown topic if the tombstone of a later deletion may be gone. */
+  mayBeDeleted({ topic, stamp }: RetainedEntry): boolean {
+    const expiredMs = this.#services.clock.wallNow() - this.tombstoneTtlMs
+    const forgottenMs = Math.max(this.coverage.forgottenMs, expiredMs)
+    return wallMsOf(stamp.time) <= forgottenMs && this.entryOf(topic) === undefined
   }
 
   applyUnrouted(entry: RetainedEntry, isFromBatch = false): boolean {

@@ -131,7 +131,10 @@ export class RetainedRepeats implements RepeatPort {
     const previous = this.#lastSent.get(session)?.get(write.topic)
     this.#noteSent(session, write, copy)
     const isCurrent = this.#stored.isCurrent(write)
-    if (isCurrent) this.#stored.noteReceived(write, session)
+    if (isCurrent) {
+      this.#stored.noteReceived(write, session)
+      this.#doubted.sentFromQueue(session, write)
+    }
     if (isCurrent || this.#stored.hasSameContent(write)) this.#settle(session, write.topic)
     // The stored write cannot follow any more. A repeat that is queued now survives a crash.
     else if (previous !== undefined && this.#stored.isCurrent({ ...write, stamp: previous.stamp }))
