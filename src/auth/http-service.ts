@@ -4,14 +4,13 @@
  * Requests wait here for a free connection, so that `timeoutMs` measures the service and not a reconnect storm. Requests that
  * the circuit breaker skips fail without delay.
  */
-import { addressOf } from '../../core/address-of.ts'
 import { errorMessage } from '../../core/errors.ts'
 import { ThrottledLog } from '../../core/logging/throttled-log.ts'
 import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import { CircuitBreaker, type BreakerClient } from './circuit-breaker.ts'
 import { HttpCaller, InvalidResponse, type HttpCallerOptions, type HttpResponse } from './http-caller.ts'
 import type { HttpRequest } from './http-request-template.ts'
-import { LoginQueue } from './login-queue.ts'
+import { LoginQueue, type WaitingClient } from './login-queue.ts'
 
 const WAITING_MAX = 100_000
 /** Statuses of a rate-limiting, overloaded or failed service. They count towards opening the circuit breaker, as request errors do. */
@@ -25,10 +24,6 @@ interface ServiceOptions extends HttpCallerOptions {
   readonly purpose: 'authentication' | 'authorization'
   readonly format: HttpFormat
   readonly connectionsMax: number
-}
-
-interface WaitingClient extends BreakerClient {
-  readonly isAbandoned: boolean
 }
 
 /** `ignore` means that the service has no decision. `fields` is the JSON body in EMQX's format. */
@@ -61,14 +56,9 @@ export class HttpService {
   }
 
   /** Never rejects. Never resolves if the client has left when its turn comes. */
-  ask(request: HttpRequest, client: WaitingClient): Promise<ServiceDecision> {
+  ask(request: HttpRequest, client: BreakerClient & WaitingClient): Promise<ServiceDecision> {
     return new Promise(resolve => {
-      const isQueued = this.#queue.add(addressOf(client.remote), {
-        get isAbandoned() {
-          return client.isAbandoned
-        },
-        run: () => this.#send(request, client).then(resolve),
-      })
+      const isQueued = this.#queue.add(client, () => this.#send(request, client).then(resolve))
       if (!isQueued) resolve(this.failure(`is too slow: ${WAITING_MAX} requests are waiting`))
     })
   }

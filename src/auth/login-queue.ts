@@ -1,5 +1,10 @@
-export interface LoginJob {
-  readonly isAbandoned: boolean
+import { addressOf } from '../../core/address-of.ts'
+import type { Credentials } from '../../core/ports/access-policy.ts'
+
+export type WaitingClient = Pick<Credentials, 'remote' | 'isAbandoned'>
+
+interface LoginJob {
+  readonly client: WaitingClient
   run(): Promise<void>
 }
 
@@ -23,11 +28,12 @@ export class LoginQueue {
   }
 
   /** Returns false if the queue is full. */
-  add(address: string, job: LoginJob): boolean {
+  add(client: WaitingClient, run: () => Promise<void>): boolean {
     if (this.#waitingCount >= this.#waitingMax) return false
-    const jobs = this.#waiting.get(address)
-    if (jobs === undefined) this.#waiting.set(address, [job])
-    else jobs.push(job)
+    const address = addressOf(client.remote)
+    const jobs = this.#waiting.get(address) ?? []
+    jobs.push({ client, run })
+    this.#waiting.set(address, jobs)
     this.#waitingCount++
     this.#next()
     return true
@@ -37,7 +43,7 @@ export class LoginQueue {
     while (this.#running < this.#runningMax) {
       const job = this.#take()
       if (job === undefined) return
-      if (job.isAbandoned) continue
+      if (job.client.isAbandoned) continue
       this.#running++
       void job.run().finally(() => {
         this.#running--

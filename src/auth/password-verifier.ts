@@ -1,6 +1,5 @@
 /** Checks passwords for all sources. Slow hashes wait in a `LoginQueue`, and a verified password is cached as a keyed digest. */
 import { createHmac, timingSafeEqual } from 'node:crypto'
-import { addressOf } from '../../core/address-of.ts'
 import { RecentMap } from '../../core/collections/recent-map.ts'
 import { errorMessage } from '../../core/errors.ts'
 import { limits } from '../../core/limits.ts'
@@ -48,15 +47,10 @@ export class PasswordVerifier {
   }
 
   #enqueue(credentials: Credentials, done: (verdict: Verdict) => void, check: () => Promise<Verdict>): void {
-    const { username = '', remote } = credentials
+    const { username = '' } = credentials
     const failed = (error: unknown): Verdict =>
       deniedUser(username, `could not be checked: ${errorMessage(error)}`)
-    const isQueued = this.#queue.add(addressOf(remote), {
-      get isAbandoned() {
-        return credentials.isAbandoned
-      },
-      run: () => check().catch(failed).then(done),
-    })
+    const isQueued = this.#queue.add(credentials, () => check().catch(failed).then(done))
     if (!isQueued) done(BUSY)
   }
 

@@ -54,12 +54,9 @@ describe('LoginQueue', () => {
     const order: string[] = []
     const ends: (() => void)[] = []
     const add = (address: string, name: string, isAbandoned = false): boolean =>
-      queue.add(address, {
-        isAbandoned,
-        run: () => {
-          order.push(name)
-          return new Promise(resolve => ends.push(resolve))
-        },
+      queue.add({ remote: `${address}:1883`, isAbandoned }, () => {
+        order.push(name)
+        return new Promise(resolve => ends.push(resolve))
       })
     for (const name of ['a1', 'a2', 'a3']) assert.ok(add('a', name))
     assert.ok(add('b', 'b1', true))
