@@ -1,5 +1,6 @@
 /** Authentication and authorization hooks for programs that embed the broker. */
 import { errorMessage } from '../../core/errors.ts'
+import { isMapping } from '../../core/json-value.ts'
 import type {
   Access,
   AccessClient,
@@ -59,24 +60,15 @@ export class HookCredentials implements CredentialSource {
     void this.#ask(credentials).then(done)
   }
 
-  async #ask({
-    clientId,
-    username: claimed,
-    password,
-    remote,
-    certificate: shown,
-  }: Credentials): Promise<Verdict> {
+  async #ask(credentials: Credentials): Promise<Verdict> {
+    const { clientId, username: claimed, password, remote, certificate: shown } = credentials
     try {
       const certificate = shown?.fault === undefined ? shown : undefined
       const answer = await this.#authenticate({ clientId, username: claimed, password, remote, certificate })
       if (answer === undefined) return UNKNOWN
       if (answer === false) return denied('refused by the authenticate hook')
-      const {
-        username: named = claimed,
-        expiresAt,
-        isSuperuser,
-        acl,
-      } = answer === true ? {} : admissionOf(answer)
+      const admission = answer === true ? {} : admissionOf(answer)
+      const { username: named = claimed, expiresAt, isSuperuser, acl } = admission
       const username = named === '' ? undefined : named
       const claims = { expiresAt: expiresAt && expiresAt.getTime() / 1000, isSuperuser, acl }
       return { type: 'allowed', username, grant: grantOf(claims, { clientId, username }) }
@@ -89,9 +81,9 @@ export class HookCredentials implements CredentialSource {
 
 /** Throws unless the hook's result is an object other than an array or `Error`, so that `0`, `''`, `null` or `[]` cannot admit a client. */
 function admissionOf(answer: unknown): Admission {
-  if (typeof answer !== 'object' || answer === null || Array.isArray(answer) || answer instanceof Error)
+  if (!isMapping(answer) || answer instanceof Error)
     throw new Error('it must return true, false, undefined or an object')
-  const { username } = answer as { readonly username?: unknown }
+  const { username } = answer
   if (username !== undefined && typeof username !== 'string') throw new Error('username must be a string')
   return answer
 }

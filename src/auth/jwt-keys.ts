@@ -189,7 +189,6 @@ class KeySetEndpoint {
       const { status, json } = await this.#caller.fetchJson()
       if (status !== 200) throw new Error(`answered HTTP ${status}`)
       this.#cache.keys = keySetOf(json)
-      this.#fault = ''
     } catch (error) {
       this.#fault =
         error instanceof errors.JWKSInvalid ? 'answered JSON that is not a key set' : errorMessage(error)

@@ -43,11 +43,9 @@ export async function changeUser(file: string, username: string, line: string | 
     const index = lines.findIndex(other => userOf(other) === username)
     if (index === -1 && line === undefined) return false
     while (lines.at(-1)?.trim() === '') lines.pop()
-    lines.splice(
-      index === -1 ? lines.length : index,
-      index === -1 ? 0 : 1,
-      ...(line === undefined ? [] : [line]),
-    )
+    if (line === undefined) lines.splice(index, 1)
+    else if (index === -1) lines.push(line)
+    else lines[index] = line
     if (line?.includes(SCRAM_SEPARATOR) === true && lines.every(other => probeSecretOf(other) === undefined))
       lines.push(`# unknown-user-secret: ${randomBytes(32).toString('hex')}`)
     await replaceFile(path, lines.map(text => `${text}\n`).join(''), before)

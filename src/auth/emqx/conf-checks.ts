@@ -1,6 +1,6 @@
 /** Finds the rules of an `acl.conf` whose effect depends on other rules, or on the node's other settings. */
 import { hasWildcard, isReservedTopic } from '../../../core/topic.ts'
-import type { AclContext, AclWarnings, LineNotes } from '../acl-warnings.ts'
+import type { AclWarnings, LineNotes } from '../acl-warnings.ts'
 import { EVERYONE, USERNAME, type AclRule } from '../matcher/acl-rule.ts'
 import { covers } from '../matcher/filter-relations.ts'
 import type { RuleMatcher, RuleTest } from '../matcher/rule-matcher.ts'
@@ -10,14 +10,12 @@ import { PUBLISH, RECEIVE, SUBSCRIBE } from '../rule-source.ts'
 const NAMELESS = { clientId: '', username: undefined }
 
 export class ConfChecks {
-  readonly #context: AclContext
   readonly #differences: LineNotes
   readonly #warnings: AclWarnings
   /** The line of the first rule that denies deliveries, by the first level of its filter. */
   readonly #readDenials = new Map<string, number>()
 
   constructor(differences: LineNotes, warnings: AclWarnings) {
-    this.#context = warnings.context
     this.#differences = differences
     this.#warnings = warnings
   }
@@ -44,7 +42,7 @@ export class ConfChecks {
         line,
         'whatever no rule matches is denied, as with authorization.no_match = deny; end the file with {deny, all} or {allow, all}',
       )
-    if (isAllowed !== true && this.#context.hasAuthorizationService === true)
+    if (isAllowed !== true && this.#warnings.context.hasAuthorizationService === true)
       this.#differences.add(
         line,
         'whatever no rule allows is denied even if the service of auth.http.authorize allows it; to leave the decision to the service, end the file with {allow, all}',
@@ -52,7 +50,7 @@ export class ConfChecks {
   }
 
   #checkAllow({ levels, actions, who }: AclRule, note: (difference: string) => void): void {
-    const { hasClientAcls, hasRoles, hasAuthorizationService } = this.#context
+    const { hasClientAcls, hasRoles, hasAuthorizationService } = this.#warnings.context
     if (hasRoles === true && who === EVERYONE && levels[0] === '#')
       note(
         "the rule also allows the topics that a client's roles do not mention; if roles must limit clients, replace it with {deny, all}",
@@ -70,7 +68,7 @@ export class ConfChecks {
   }
 
   #checkDeny({ levels, actions }: AclRule, note: (difference: string) => void): void {
-    const { hasClientAcls, hasRoles, hasAuthorizationService, hasAnonymous } = this.#context
+    const { hasClientAcls, hasRoles, hasAuthorizationService, hasAnonymous } = this.#warnings.context
     if (hasClientAcls === true || hasRoles === true)
       note(
         "the rule overrides what a role, a token or the authentication service allows; to deny only what a client's own ACL leaves open, remove it and end the file with {deny, all}",
