@@ -28,13 +28,11 @@ export function button(text, onclick) {
   return element('button', { type: 'button', onclick }, text)
 }
 
-/** A drop-down. @param {Record<string, string>} texts By value. */
+/** A drop-down. @param {string[] | Record<string, string>} texts The values, or a text for each value. */
 export function choices(texts) {
-  return element(
-    'select',
-    {},
-    Object.entries(texts).map(([value, text]) => element('option', { value }, text)),
-  )
+  const pairs = Array.isArray(texts) ? texts.map(text => [text, text]) : Object.entries(texts)
+  const options = pairs.map(([value, text]) => element('option', { value }, text))
+  return element('select', {}, options)
 }
 
 /**
@@ -73,39 +71,20 @@ export function untrustedText(text, hasLines = false) {
  */
 export function table(caption, headings, rows) {
   const kind = (/** @type {string} */ heading) => (heading.startsWith('#') ? { class: 'n' } : {})
+  const header = headings.map(heading =>
+    element('th', { scope: 'col', ...kind(heading) }, heading.replace('#', '')),
+  )
+  /** @param {Child} content @param {number} column */
+  const cell = (content, column) => {
+    const heading = headings[column] ?? ''
+    // A narrow screen shows the label in the cell instead of a header row.
+    return element('td', { ...kind(heading), 'data-label': heading.replace('#', '') }, content)
+  }
+  const body = rows.map(row => element('tr', {}, row.map(cell)))
   return element(
     'div',
     { class: 'scroll', tabindex: 0, role: 'region', 'aria-label': caption },
-    element(
-      'table',
-      {},
-      element(
-        'thead',
-        {},
-        element(
-          'tr',
-          {},
-          headings.map(heading =>
-            element('th', { scope: 'col', ...kind(heading) }, heading.replace('#', '')),
-          ),
-        ),
-      ),
-      element(
-        'tbody',
-        {},
-        rows.map(row =>
-          element(
-            'tr',
-            {},
-            row.map((cell, column) => {
-              const heading = headings[column] ?? ''
-              // A narrow screen shows the label in the cell instead of a header row.
-              return element('td', { ...kind(heading), 'data-label': heading.replace('#', '') }, cell)
-            }),
-          ),
-        ),
-      ),
-    ),
+    element('table', {}, element('thead', {}, element('tr', {}, header)), element('tbody', {}, body)),
   )
 }
 

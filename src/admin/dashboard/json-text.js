@@ -1,5 +1,5 @@
 // @ts-check
-import { element, untrustedText } from './dom.js'
+import { choices, element, untrustedText } from './dom.js'
 
 const INLINE_LENGTH_MAX = 60
 const STRING_OR_NUMBER = /"(?:[^"\\]|\\.)*"|-?\d[\d.eE+-]*/g
@@ -28,11 +28,7 @@ export class JsonField {
    */
   exampleMenu(label, examples) {
     const drafts = new Map(Object.entries(examples).map(([name, value]) => [name, formatted(value)]))
-    const menu = element(
-      'select',
-      {},
-      Object.keys(examples).map(name => element('option', {}, name)),
-    )
+    const menu = choices(Object.keys(examples))
     this.#text.addEventListener('input', () => drafts.set(menu.value, this.#text.value))
     menu.addEventListener('change', () => (this.#text.value = drafts.get(menu.value) ?? ''))
     return element('label', {}, label, menu)

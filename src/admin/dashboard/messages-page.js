@@ -3,7 +3,7 @@
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'
 import { operatorControls } from './caller.js'
-import { amount, button, confirmed, element, untrusted, moment, submitted, table } from './dom.js'
+import { amount, button, choices, confirmed, element, untrusted, moment, submitted, table } from './dom.js'
 import { PayloadViewer } from './payload.js'
 import { deleteMatching } from './retained-deletion.js'
 
@@ -21,11 +21,7 @@ export function messagesPage(main) {
 function publishForm() {
   const topic = element('input', { required: true, autocomplete: 'off' })
   const payload = element('textarea', { rows: 3 })
-  const qos = element(
-    'select',
-    {},
-    [0, 1, 2].map(value => element('option', { value }, value)),
-  )
+  const qos = choices(['0', '1', '2'])
   const retain = element('input', { type: 'checkbox' })
   const outcome = element('p', { role: 'status' })
 

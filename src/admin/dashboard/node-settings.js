@@ -4,24 +4,24 @@
 /** @import { Child } from './dom.js' */
 import { ask } from './api.js'
 import { operatorControls } from './caller.js'
-import { button, confirmed, counted, element, facts, missingData, moment, untrustedText } from './dom.js'
+import {
+  button,
+  choices,
+  confirmed,
+  counted,
+  element,
+  facts,
+  missingData,
+  moment,
+  untrustedText,
+} from './dom.js'
 import { NodeChoice } from './node-choice.js'
 
 /** The controls that change the log level and reload the files of one node or all nodes. */
 export function nodeSettings() {
   const choice = new NodeChoice('Apply to', 'All nodes')
-  const level = element(
-    'select',
-    {},
-    ['debug', 'info', 'warn', 'error'].map(name => element('option', {}, name)),
-  )
-  const time = element(
-    'select',
-    {},
-    element('option', { value: 600 }, '10 minutes'),
-    element('option', { value: 3600 }, '1 hour'),
-    element('option', { value: '' }, 'until a restart'),
-  )
+  const level = choices(['debug', 'info', 'warn', 'error'])
+  const time = choices({ 600: '10 minutes', 3600: '1 hour', '': 'until a restart' })
   /** @type {Promise<void> | undefined} */
   let refreshing
   const levels = element('div')

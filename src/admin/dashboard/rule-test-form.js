@@ -1,7 +1,7 @@
 // @ts-check
 /** @import { DryRun, ResultingMessage } from '../../../core/ports/rules.ts' */
 import { ask } from './api.js'
-import { element, submitted, table, untrusted, untrustedText } from './dom.js'
+import { choices, element, submitted, table, untrusted, untrustedText } from './dom.js'
 import { errorNotice } from './editor.js'
 
 /** A form for a dry run. @param {() => Promise<object[]>} [draft] Returns the rules to run instead of the stored ones. */
@@ -9,11 +9,7 @@ export function ruleTestForm(draft) {
   const topic = element('input', { required: true, autocomplete: 'off' })
   const clientId = element('input', { autocomplete: 'off' })
   const user = element('input', { autocomplete: 'off' })
-  const qos = element(
-    'select',
-    {},
-    [0, 1, 2].map(value => element('option', { value }, value)),
-  )
+  const qos = choices(['0', '1', '2'])
   const retain = element('input', { type: 'checkbox' })
   const payload = element('textarea', { rows: 3 })
   const result = element('div', { role: 'status' })
