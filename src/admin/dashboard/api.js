@@ -14,27 +14,17 @@ let mayReload = false
 let asking
 
 /** @param {string} reason Why the token that was entered before cannot be used; empty if there was none. */
-function askForToken(reason) {
+async function askForToken(reason) {
   const dialog = /** @type {HTMLDialogElement} */ (document.getElementById('token-dialog'))
   const input = /** @type {HTMLInputElement} */ (document.getElementById('token'))
   const refusal = /** @type {HTMLElement} */ (document.getElementById('token-refusal'))
   refusal.textContent = reason
   input.value = ''
   dialog.showModal()
-  return /** @type {Promise<void>} */ (
-    new Promise(resolve => {
-      dialog.addEventListener(
-        'close',
-        () => {
-          // A header cannot carry other characters, and no valid token has them.
-          sessionStorage.setItem(KEY, input.value.trim().replace(/[^\x20-\x7e]/g, ' ?'))
-          asking = undefined
-          resolve()
-        },
-        { once: true },
-      )
-    })
-  )
+  await new Promise(resolve => dialog.addEventListener('close', resolve, { once: true }))
+  // A header cannot carry other characters, and no valid token has them.
+  sessionStorage.setItem(KEY, input.value.trim().replace(/[^\x20-\x7e]/g, ' ?'))
+  asking = undefined
 }
 
 /**

@@ -166,15 +166,7 @@ export function queuesPage(main) {
       return
     /** @type {RedriveView} */
     const { redriven, ...left } = await ask(`api/v1/queues/${name}/redrive`, { method: 'POST', body: {} })
-    shown.replaceChildren(
-      element(
-        'p',
-        {},
-        `${amount(redriven)} redriven, ${amount(left.remaining)} remaining.`,
-        unreachableText(left),
-      ),
-    )
-    await update()
+    await report(`${amount(redriven)} redriven, ${amount(left.remaining)} remaining.${unreachableText(left)}`)
   }
 
   /** @param {string} name */
@@ -182,28 +174,23 @@ export function queuesPage(main) {
     const question = 'Republish every message to its original topic, and remove it from this queue?'
     if (!(await confirmed(question, 'Republish', name))) return
     /** @type {RepublishView} */
-    const {
-      published,
-      remaining = 0,
-      ...left
-    } = await ask(`api/v1/queues/${name}/republish`, { method: 'POST', body: {} })
+    const result = await ask(`api/v1/queues/${name}/republish`, { method: 'POST', body: {} })
+    const { published, remaining = 0 } = result
     const what = published === 1 ? '1 message was' : `${amount(published)} messages were`
-    shown.replaceChildren(
-      element(
-        'p',
-        {},
-        `${what} republished${remaining === 0 ? '' : `, ${amount(remaining)} remaining`}.`,
-        unreachableText(left),
-      ),
-    )
-    await update()
+    const rest = remaining === 0 ? '' : `, ${amount(remaining)} remaining`
+    await report(`${what} republished${rest}.${unreachableText(result)}`)
   }
 
   /** @param {string} name */
   async function remove(name) {
     if (!(await confirmed('Delete this queue and its messages?', 'Delete', name))) return
     await ask(`api/v1/queues/${name}`, { method: 'DELETE' })
-    shown.replaceChildren(element('p', {}, `${name} is deleted.`))
+    await report(`${name} is deleted.`)
+  }
+
+  /** @param {string} outcome */
+  async function report(outcome) {
+    shown.replaceChildren(element('p', {}, outcome))
     await update()
   }
 

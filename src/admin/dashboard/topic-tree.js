@@ -27,7 +27,6 @@ export class Branch {
   /** @type {boolean | undefined} */
   #isOpen
   #path
-  #depth
   #select
   #toggle
   #value = element('span')
@@ -41,7 +40,6 @@ export class Branch {
     this.levels = levels
     this.#select = select
     this.#path = levels.join('/')
-    this.#depth = levels.length
     this.#isOpen = levels.length === 0 ? true : undefined
     const onclick = () => this.#flip()
     this.#toggle = element('button', {
@@ -66,14 +64,15 @@ export class Branch {
 
   /** @param {readonly Sample[]} samples @param {string | undefined} selected */
   update(samples, selected) {
-    const own = this.#depth === 0 ? undefined : samples.find(({ topic }) => topic === this.#path)
+    const own = this.levels.length === 0 ? undefined : samples.find(({ topic }) => topic === this.#path)
     const hasChanged = this.#samples.length > 0 && total(samples) > total(this.#samples)
     this.#samples = samples
     this.#selected = selected
     this.#own = own
     const below = samples.filter(sample => sample !== own)
-    const groups = Map.groupBy(below, ({ topic }) => topic.split('/', this.#depth + 1).at(-1) ?? '')
-    if (groups.size > 0) this.#isOpen ??= groups.size <= OPEN_CHILDREN_MAX && this.#depth < OPEN_DEPTH_MAX
+    const groups = Map.groupBy(below, ({ topic }) => topic.split('/', this.levels.length + 1).at(-1) ?? '')
+    if (groups.size > 0)
+      this.#isOpen ??= groups.size <= OPEN_CHILDREN_MAX && this.levels.length < OPEN_DEPTH_MAX
     const isOpen = this.#isOpen === true
 
     this.#toggle.toggleAttribute('disabled', groups.size === 0)
