@@ -10,19 +10,15 @@ import type {
 } from '../../core/ports/topic-authorizer.ts'
 import { readCaFile } from './http-caller.ts'
 import { fillRequest, type RequestTemplate } from './http-request-template.ts'
-import { HttpService, type HttpFormat } from './http-service.ts'
+import { HttpService, type ServiceSettings } from './http-service.ts'
 
-/** Four times the limit for logins, because a device that reconnects also needs decisions on its will, subscriptions and first messages. */
-const CONNECTIONS_MAX = 256
 /** The values of mosquitto-go-auth's field `acc`. */
 const ACC = { read: 1, write: 2, subscribe: 4 }
 /** The values of EMQX's placeholder `${access}`. */
 const ACCESS = { subscribe: '1', publish: '2' }
 
-interface HttpSettings {
-  readonly format: HttpFormat
+interface HttpSettings extends ServiceSettings {
   readonly headers: readonly string[]
-  readonly timeoutMs: number
   readonly authorize: Pick<RequestTemplate, 'method' | 'body'> & {
     readonly url?: string | undefined
     readonly headers?: readonly string[] | undefined
@@ -39,10 +35,7 @@ export async function loadHttpAuthorizer(
   const { method, url, headers = http.headers, body, cacheMs } = http.authorize
   if (url === undefined) return undefined
   const ca = await readCaFile(caFile)
-  const service = new HttpService(
-    { purpose: 'authorization', url, timeoutMs, format, ca, connectionsMax: CONNECTIONS_MAX },
-    ports,
-  )
+  const service = new HttpService({ purpose: 'authorization', url, timeoutMs, format, ca }, ports)
   return new HttpAuthorizer(service, { method, url, headers, body }, cacheMs, ports.logger)
 }
 

@@ -10,21 +10,15 @@ import type { Clock } from '../../core/ports/clock.ts'
 import { grantOf, overrideCheck } from './client-grant.ts'
 import { readCaFile } from './http-caller.ts'
 import { fillRequest, type RequestTemplate } from './http-request-template.ts'
-import { HttpService, type HttpFormat } from './http-service.ts'
+import { HttpService, type ServiceSettings } from './http-service.ts'
 import { busy, denied, UNKNOWN } from './verdicts.ts'
-
-const CONNECTIONS_MAX = 64
 
 interface HttpOptions extends RequestTemplate {
   /** The action if the request fails or is skipped, the status is 3xx, 429 or 5xx, or a 200 response has no valid `result`. */
   readonly onFailure: 'deny' | 'ignore' | 'allow'
 }
 
-interface HttpSettings extends Omit<HttpOptions, 'url'> {
-  readonly url?: string | undefined
-  readonly format: HttpFormat
-  readonly timeoutMs: number
-}
+type HttpSettings = ServiceSettings & Omit<HttpOptions, 'url'> & { readonly url?: string | undefined }
 
 /** Returns undefined if no service is configured. Rejects with AUTH_FILE_INVALID. */
 export async function loadHttpCredentials(
@@ -34,10 +28,7 @@ export async function loadHttpCredentials(
   const { url, timeoutMs, format } = http
   if (url === undefined) return undefined
   const ca = await readCaFile(caFile)
-  const service = new HttpService(
-    { purpose: 'authentication', url, timeoutMs, format, ca, connectionsMax: CONNECTIONS_MAX },
-    ports,
-  )
+  const service = new HttpService({ purpose: 'authentication', url, timeoutMs, format, ca }, ports)
   return new HttpCredentials({ ...http, url }, service, ports)
 }
 

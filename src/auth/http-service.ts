@@ -8,7 +8,7 @@ import { errorMessage } from '../../core/errors.ts'
 import { ThrottledLog } from '../../core/logging/throttled-log.ts'
 import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import { CircuitBreaker, type BreakerClient } from './circuit-breaker.ts'
-import { HttpCaller, InvalidResponse, type HttpCallerOptions, type HttpResponse } from './http-caller.ts'
+import { HttpCaller, InvalidResponse, type HttpResponse } from './http-caller.ts'
 import type { HttpRequest } from './http-request-template.ts'
 import { LoginQueue, type WaitingClient } from './login-queue.ts'
 
@@ -17,13 +17,19 @@ const WAITING_MAX = 100_000
 const UNAVAILABLE_STATUSES: readonly number[] = [429, 502, 503, 504]
 /** Statuses with which a server or proxy asks for the request to be repeated. Proxies use 499 for a cancelled request. */
 const TRY_AGAIN_STATUSES: readonly number[] = [408, 421, 425, 449, 499]
+/** Authorization has more, because a device that reconnects also needs decisions on its will, subscriptions and first messages. */
+const CONNECTIONS_MAX = { authentication: 64, authorization: 256 }
 
-export type HttpFormat = 'emqx' | 'go-auth-status' | 'go-auth-json'
+/** The keys of `auth.http` that both endpoints share. */
+export interface ServiceSettings {
+  readonly format: 'emqx' | 'go-auth-status' | 'go-auth-json'
+  readonly timeoutMs: number
+}
 
-interface ServiceOptions extends HttpCallerOptions {
-  readonly purpose: 'authentication' | 'authorization'
-  readonly format: HttpFormat
-  readonly connectionsMax: number
+interface ServiceOptions extends ServiceSettings {
+  readonly purpose: keyof typeof CONNECTIONS_MAX
+  readonly url: string
+  readonly ca: string | undefined
 }
 
 /** `ignore` means that the service has no decision. `fields` is the JSON body in EMQX's format. */
@@ -32,7 +38,7 @@ type ServiceDecision =
   | { readonly result: 'failed'; readonly fault: string }
 
 export class HttpService {
-  readonly format: HttpFormat
+  readonly format: ServiceSettings['format']
   readonly #purpose: ServiceOptions['purpose']
   readonly #caller: HttpCaller
   readonly #queue: LoginQueue
@@ -42,8 +48,9 @@ export class HttpService {
   constructor(options: ServiceOptions, { clock, logger }: ClockAndLogger) {
     this.format = options.format
     this.#purpose = options.purpose
-    this.#caller = new HttpCaller(options, clock)
-    this.#queue = new LoginQueue(options.connectionsMax, WAITING_MAX)
+    const connectionsMax = CONNECTIONS_MAX[options.purpose]
+    this.#caller = new HttpCaller({ ...options, connectionsMax }, clock)
+    this.#queue = new LoginQueue(connectionsMax, WAITING_MAX)
     this.#breaker = new CircuitBreaker(clock)
     this.#log = new ThrottledLog(clock, (fault, count) => {
       logger.warn(`requests to the ${options.purpose} service failed`, {
