@@ -199,6 +199,8 @@ export interface RetainedReplica {
   discard(topic: string): void
   /** Removes a message that a peer has shown to be deleted or replaced. Subscribers get a deletion if nothing takes its place. */
   discardOutdated(message: RetainedEntry): void
+  /** Call for an entry that a peer lacks. It would refuse an expired tombstone, so the two would differ until the next sweep. */
+  dropIfExpiredTombstone(entry: RetainedEntry): boolean
   /** Stores the missing payload of the topic's entry. Returns false if no payload is missing, or if the stamp or length differs. */
   hold(topic: string, stamp: RetainedStamp, payload: Uint8Array): boolean
   /** Drops the local payload, which other nodes store, if the topic's entry has this stamp. */

@@ -192,7 +192,7 @@ export class SyncPass {
       if (mine && isInDoubt(this.#peer.coverage, mine)) {
         replica.discardOutdated(mine)
         this.#peer.discarded++
-      } else lacking.push(topic)
+      } else if (mine === undefined || !replica.dropIfExpiredTombstone(mine)) lacking.push(topic)
     }
     this.#named.clear()
     this.#sendEntries(lacking)

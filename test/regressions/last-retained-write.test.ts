@@ -129,6 +129,24 @@ describe('A subscriber’s last retained write after a long outage', () => {
     })
   })
 
+  it('is a deletion without waiting for the next sweep, if a peer still has an expired tombstone', async () => {
+    await start()
+    writer.publish('light', 1, { retain: true })
+    await world.clock.advance(5000)
+    setLinks('block')
+    await world.clock.advance(20_000)
+    writer.publish('light', 0, { retain: true, isEmpty: true })
+    await world.clock.advance(FORGET_MS)
+    const { mqtt } = brokerOf(world.node('node-1'))
+    await world.clock.advance(61_000 - (world.clock.wallNow() % 60_000))
+    writer.publish('other', 0, { retain: true, isEmpty: true })
+    await world.clock.advance(TOMBSTONE_TTL_MS + 1000)
+    assert.equal(mqtt.retained.tombstones.size, 1)
+    setLinks('unblock')
+    await world.clock.advance(40_000)
+    assert.deepEqual(received(), ['writer-1', ''])
+  })
+
   it('is the stored one after a publisher has retransmitted an older QoS 2 write to a restarted worker without an index', async () => {
     world = await ClusterWorld.start(1, { workers: 2, retained: { isIndexShared: true } })
     await world.clock.advance(20_000)

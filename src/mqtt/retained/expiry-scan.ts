@@ -26,11 +26,13 @@ export function* expiryScan(
     yield
   }
   for (const tombstone of replica.tombstones.due(tombstonesUntilMs, wallMs)) {
-    if (tombstone !== undefined) {
-      // Saved first, so that no crash leaves a deletion without either record of it.
-      replica.coverage.forgot(wallMsOf(tombstone.stamp.time))
-      replica.discard(tombstone.topic)
-    }
+    if (tombstone !== undefined) dropTombstone(replica, tombstone)
     yield
   }
+}
+
+export function dropTombstone(replica: Replica, { topic, stamp }: RetainedEntry): void {
+  // Saved first, so that no crash leaves a deletion without either record of it.
+  replica.coverage.forgot(wallMsOf(stamp.time))
+  replica.discard(topic)
 }

@@ -41,7 +41,7 @@ import {
 } from '../../../core/retained/retained-entry.ts'
 import { BackgroundScans } from './background-scans.ts'
 import { CoverageTracker, estimatedCoverage } from './coverage-tracker.ts'
-import { expiryScan } from './expiry-scan.ts'
+import { dropTombstone, expiryScan } from './expiry-scan.ts'
 import { LatestChange } from './latest-change.ts'
 import { RetainedLimits } from './retained-limits.ts'
 import { RetainedTombstones } from './retained-tombstones.ts'
@@ -402,6 +402,12 @@ export class RetainedMessages implements RetainedReplica {
     const store = (entry: RetainedEntry): void => this.#store(entry)
     if (this.#scans.isIdle)
       this.#scans.run(expiryScan(this, this.#index, this.#services, tombstonesUntilMs, store))
+  }
+
+  dropIfExpiredTombstone(entry: RetainedEntry): boolean {
+    const isDue = isTombstone(entry) && this.#isExpired(entry)
+    if (isDue) dropTombstone(this, entry)
+    return isDue
   }
 
   clockConfirmed(): void {
