@@ -1,7 +1,6 @@
 import { IN_PROCESS_ID_PREFIX, isInProcessId } from '../../../core/in-process.ts'
 import { limits, NEVER_EXPIRES } from '../../../core/limits.ts'
 import type { Grant } from '../../../core/ports/access-policy.ts'
-import type { PublishRouter } from '../../../core/ports/routing.ts'
 import type { AuthorizationAnswer } from '../../../core/ports/topic-authorizer.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { isReservedTopic, topicNameFault } from '../../../core/topic.ts'
@@ -236,11 +235,7 @@ function connectFault(
   return undefined
 }
 
-function willOf(
-  { will }: ConnectPacket,
-  clientId: string,
-  router: Pick<PublishRouter, 'reserveId'>,
-): Will | undefined {
+function willOf({ will }: ConnectPacket, clientId: string, { router }: ConnectionServices): Will | undefined {
   if (will === undefined) return undefined
   const { topic, payload, qos, retain, properties, messageExpirySeconds, delaySeconds } = will
   // The id lets every node deduplicate the will, whichever node publishes it.
@@ -250,7 +245,7 @@ function willOf(
 }
 
 function connectRequest(connection: Connection, packet: ConnectPacket): Request {
-  const { options, random, router } = connection.services
+  const { options, random } = connection.services
   const { version, cleanStart, keepAliveSeconds } = packet
   const assigned = packet.clientId === ''
   const clientId = assigned ? `auto-${Buffer.from(random.bytes(12)).toString('hex')}` : packet.clientId
@@ -273,7 +268,7 @@ function connectRequest(connection: Connection, packet: ConnectPacket): Request 
     packetBytesMax: packet.packetBytesMax,
     topicAliasMax: packet.topicAliasMax,
     wantsResponseInformation: packet.wantsResponseInformation,
-    will: willOf(packet, clientId, router),
+    will: willOf(packet, clientId, connection.services),
     authentication: undefined,
   }
 }

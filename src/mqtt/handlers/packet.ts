@@ -36,19 +36,7 @@ function headerFault(
 
 const paddedLength = malformed('remaining length is not minimally encoded')
 
-function fail(connection: Connection, fault: PacketFault): SinkAction {
-  connection.fail(fault)
-  return 'closed'
-}
-
-function settle(connection: Connection, answer: SinkAction | PacketFault): SinkAction {
-  return typeof answer === 'string' ? answer : fail(connection, answer)
-}
-
-/**
- * Dispatches a packet to its handler. To add a packet type, add a file in this folder and a case here. A handler
- * returns either a fault, which closes the connection, or the framer's next action.
- */
+/** Handles a packet, and closes the connection if it has a fault. */
 export function handlePacket(
   connection: Connection,
   bytes: Uint8Array,
@@ -56,49 +44,62 @@ export function handlePacket(
   bodyStart: number,
   end: number,
 ): SinkAction {
+  const answer = dispatch(connection, bytes, start, bodyStart, end)
+  if (typeof answer === 'string') return answer
+  connection.fail(answer)
+  return 'closed'
+}
+
+/** Passes a packet to its handler. To add a packet type, add a file in this folder and a case here. */
+function dispatch(
+  connection: Connection,
+  bytes: Uint8Array,
+  start: number,
+  bodyStart: number,
+  end: number,
+): SinkAction | PacketFault {
   const type = (bytes[start] as number) >> 4
   if (type === packetType.publish && connection.state === 'connected') {
-    if (connection.version === 5 && isPadded(bytes, start, bodyStart)) return fail(connection, paddedLength)
+    if (connection.version === 5 && isPadded(bytes, start, bodyStart)) return paddedLength
     if (connection.publishGate?.blocksPublish() === true) return 'retry'
-    return settle(connection, handlePublish(connection, bytes, start, bodyStart, end))
+    return handlePublish(connection, bytes, start, bodyStart, end)
   }
   if (connection.state === 'authenticating' && type !== packetType.auth && type !== packetType.disconnect) {
-    return fail(connection, protocolError('packet sent before authentication completed')) // [MQTT-3.1.2-30]
+    return protocolError('packet sent before authentication completed') // [MQTT-3.1.2-30]
   }
   // The first packet must be CONNECT, and there is only one [MQTT-3.1.0-1] [MQTT-3.1.0-2].
   if ((type === packetType.connect) !== (connection.state === 'new')) {
-    const detail = type === packetType.connect ? 'second CONNECT' : 'the first packet must be CONNECT'
-    return fail(connection, protocolError(detail))
+    return protocolError(type === packetType.connect ? 'second CONNECT' : 'the first packet must be CONNECT')
   }
   if (type === packetType.connect) return receiveConnect(connection, bytes, start, bodyStart, end)
   const fault = headerFault(bytes, start, bodyStart, connection.version)
-  if (fault !== undefined) return fail(connection, fault)
+  if (fault !== undefined) return fault
   switch (type) {
     case packetType.pingreq:
-      if (bodyStart !== end) return fail(connection, malformed('invalid PINGREQ length'))
+      if (bodyStart !== end) return malformed('invalid PINGREQ length')
       if (connection.backlog?.takeAnsweredPing(bodyStart - start) !== true) connection.send(pingresp) // [MQTT-3.12.4-1]
       return 'continue'
     case packetType.puback:
     case packetType.pubrec:
     case packetType.pubrel:
     case packetType.pubcomp:
-      return settle(connection, handleAcknowledgement(connection, type, bytes, bodyStart, end))
+      return handleAcknowledgement(connection, type, bytes, bodyStart, end)
   }
   if (type === packetType.disconnect && bodyStart === end) {
     connection.leave(false) // the common case: an empty body, nothing to decode
     return 'closed'
   }
   const packet = decodeControl(type, bytes, bodyStart, end, connection.version)
-  if ('detail' in packet) return fail(connection, packet)
+  if ('detail' in packet) return packet
   switch (packet.cmd) {
     case 'auth':
-      return settle(connection, handleAuth(connection, packet))
+      return handleAuth(connection, packet)
     case 'subscribe':
-      return settle(connection, handleSubscribe(connection, packet))
+      return handleSubscribe(connection, packet)
     case 'unsubscribe':
-      return settle(connection, handleUnsubscribe(connection, packet))
+      return handleUnsubscribe(connection, packet)
     case 'disconnect':
-      return settle(connection, handleDisconnect(connection, packet))
+      return handleDisconnect(connection, packet)
   }
 }
 
@@ -108,32 +109,24 @@ function receiveConnect(
   start: number,
   bodyStart: number,
   end: number,
-): SinkAction {
+): SinkAction | PacketFault {
   const packet = decodeConnect(bytes, bodyStart, end)
   if ('detail' in packet) {
     connection.version = versionOfConnect(bytes, start, end) ?? connection.version
-    return refuseUnreadable(connection, packet)
+    if (packet.reasonCode !== reason.unsupportedProtocolVersion) return packet
+    connection.refuse(unacceptableProtocol, packet.reasonCode, packet.detail) // [MQTT-3.1.2-2]
+    return 'closed'
   }
   connection.version = packet.version
   connection.packetBytesMax = Math.min(packet.packetBytesMax, ANY_PACKET_BYTES)
   const { connectMemory } = connection.services
   const fault =
     headerFault(bytes, start, bodyStart, packet.version) ?? connectMemory.hold(connection, end - start)
-  return fault === undefined
-    ? handleConnect(connection, packet, containsPublish(bytes, end))
-    : fail(connection, fault)
+  return fault ?? handleConnect(connection, packet, containsPublish(bytes, end))
 }
 
 /** A 3.1.1 CONNACK with return code 1, "unacceptable protocol version". */
 const unacceptableProtocol = new Uint8Array([packetType.connack << 4, 2, 0, 1])
-
-/** Refuses a CONNECT that could not be decoded. An unsupported protocol version gets return code 1 [MQTT-3.1.2-2]. */
-function refuseUnreadable(connection: Connection, fault: PacketFault): SinkAction {
-  if (fault.reasonCode === reason.unsupportedProtocolVersion)
-    connection.refuse(unacceptableProtocol, fault.reasonCode, fault.detail)
-  else connection.fail(fault)
-  return 'closed'
-}
 
 /**
  * Call after each chunk from a client that is not yet accepted, with the framer's fault, if any. Reserves memory for

@@ -11,8 +11,6 @@ import { PublishGate } from '../connection/publish-gate.ts'
 import { malformed, protocolError, reason } from '../reason-codes.ts'
 import { isPadded, type SinkAction } from '../wire/packet-framer.ts'
 import { packetType, type PacketFault } from '../wire/packet-types.ts'
-import type { PublishDecoder } from '../wire/publish-decoder.ts'
-import type { Session } from '../session/session.ts'
 import { lacksSpace, refusals, type Refusal } from '../publish-refusals.ts'
 import type { Connection } from './connection.ts'
 
@@ -97,8 +95,8 @@ function denialOf(
   topic: string,
 ): Refusal | 'dropped' | 'pending' | undefined {
   const { decoder, ingress, refused, stats } = connection.services
-  const { qos, retain, packetId } = decoder
-  const receipt = qos === 2 ? connection.session?.publications.receipt(packetId) : undefined
+  const { qos, retain } = decoder
+  const receipt = receiptOf(connection)
   // A retransmission needs a decision only if it is routed again. Its topic may differ from that of the first packet.
   if (receipt !== undefined && !mustRepeat(receipt)) return 'dropped'
   const isAllowed = authorization.mayPublish(ingress.targetOf(connection, topic), qos, retain)
@@ -119,7 +117,7 @@ function awaitIndex(
   if (verdict !== undefined && (verdict === 'disconnect' || !isPublication(verdict))) return false
   // A link's messages wait in its `LookupQueue` instead.
   if (connection.link !== undefined && decoder.qos > 0) return false
-  const isRetransmitted = isRetransmission(decoder, connection.session)
+  const isRetransmitted = receiptOf(connection) !== undefined
   if (!ingress.mayDelay(connection, topic, (verdict ?? decoder).retain, isRetransmitted)) return false
   const message = verdict ?? publicationOf(connection, topic, decoder.payload, decoder.properties)
   const delayMs = ingress.retainDelayMs(connection, message, isRetransmitted)
@@ -136,8 +134,8 @@ function hookVerdictOf(
   topic: string,
   refusal: Refusal | 'dropped' | undefined,
 ): HookVerdict | 'pending' | 'disconnect' {
-  const { qos, packetId } = connection.services.decoder
-  const receipt = qos === 2 ? connection.session?.publications.receipt(packetId) : undefined
+  const { qos } = connection.services.decoder
+  const receipt = receiptOf(connection)
   const isSettled = receipt !== undefined && !mustRepeat(receipt)
   const verdict =
     refusal ?? connection.hookVerdict ?? (isSettled ? 'dropped' : callHook(connection, hook, topic))
@@ -193,7 +191,7 @@ function resolveAlias(connection: Connection, topicAlias: number): string | Pack
 }
 
 function refusalOf(connection: Connection, topic: string): Refusal | undefined {
-  const { services, session, throttle } = connection
+  const { services, throttle } = connection
   const { decoder } = services
   if (decoder.isUtf8Payload && !isUtf8(decoder.payload)) return refusals.notUtf8
   const refusal = services.ingress.admit(connection, topic, decoder.qos, decoder.retain)
@@ -201,15 +199,15 @@ function refusalOf(connection: Connection, topic: string): Refusal | undefined {
     if (refusal !== refusals.invalidDelay) services.refused.publication(connection, topic)
     return refusal
   }
-  if (throttle?.isRefusing !== true || isRetransmission(decoder, session)) return undefined
+  if (throttle?.isRefusing !== true || receiptOf(connection) !== undefined) return undefined
   services.stats.publishesOverLimit++
   throttle.exceeded()
   return refusals.overRateLimit
 }
 
-/** True if the packet retransmits a QoS 2 message that was already received. */
-function isRetransmission({ qos, packetId }: PublishDecoder, session: Session | undefined): boolean {
-  return qos === 2 && session?.publications.receipt(packetId) !== undefined
+/** Returns the receipt of the QoS 2 message that the packet retransmits, if it does. */
+function receiptOf({ services: { decoder }, session }: Connection): Receipt | undefined {
+  return decoder.qos === 2 ? session?.publications.receipt(decoder.packetId) : undefined
 }
 
 /**
