@@ -1,6 +1,6 @@
 import { malformed, protocolError, reason } from '../reason-codes.ts'
 import { packetType, type PacketFault, type ProtocolVersion } from './packet-types.ts'
-import { readVarint, walkProperties } from './properties.ts'
+import { readVarint, uint16, walkProperties } from './properties.ts'
 
 /**
  * Reads the body of PUBACK, PUBREC, PUBREL or PUBCOMP, which share a layout (MQTT 5 sections 3.4–3.7). Returns the
@@ -15,7 +15,7 @@ export function readAcknowledgement(
 ): number | PacketFault {
   const length = end - bodyStart
   if (length < 2 || (length > 2 && version < 5)) return malformed('invalid acknowledgement length')
-  const packetId = ((bytes[bodyStart] as number) << 8) | (bytes[bodyStart + 1] as number)
+  const packetId = uint16(bytes, bodyStart)
   if (packetId === 0) return malformed('packet identifier 0')
   const reasonCode = length > 2 ? (bytes[bodyStart + 2] as number) : 0
   if (!isAcknowledgementCode(type, reasonCode))
@@ -55,7 +55,7 @@ export function acknowledgementBytes(version: ProtocolVersion, reasonCode: numbe
   return version === 5 && reasonCode !== 0 ? 5 : 4
 }
 
-/** Writes an acknowledgement at `at` and returns its end offset. Only a non-zero MQTT 5 reason code is written. */
+/** Writes an acknowledgement at `at`. Only a non-zero MQTT 5 reason code is written. */
 export function writeAcknowledgement(
   bytes: Uint8Array,
   at: number,
@@ -63,12 +63,11 @@ export function writeAcknowledgement(
   type: number,
   packetId: number,
   reasonCode: number,
-): number {
+): void {
   const length = acknowledgementBytes(version, reasonCode)
   bytes[at] = (type << 4) | (type === packetType.pubrel ? 2 : 0)
   bytes[at + 1] = length - 2
   bytes[at + 2] = packetId >> 8
   bytes[at + 3] = packetId & 0xff
   if (length === 5) bytes[at + 4] = reasonCode
-  return at + length
 }

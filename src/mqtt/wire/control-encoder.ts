@@ -1,10 +1,4 @@
-import {
-  type IConnackPacket,
-  type IDisconnectPacket,
-  type Packet,
-  generate,
-  writeToStream,
-} from 'mqtt-packet'
+import { type IConnackPacket, type Packet, generate, writeToStream } from 'mqtt-packet'
 import { connectReturnCode, reason } from '../reason-codes.ts'
 import { asBuffer } from './utf8.ts'
 import { packetType, type PacketFault, type ProtocolVersion } from './packet-types.ts'
@@ -21,7 +15,6 @@ export const responseTooLarge: PacketFault = {
 }
 
 type ConnackProperties = NonNullable<IConnackPacket['properties']>
-type DisconnectProperties = NonNullable<IDisconnectPacket['properties']>
 
 function encode(packet: Packet, version: ProtocolVersion): Uint8Array {
   return generate(packet, { protocolVersion: version })
@@ -112,13 +105,8 @@ export function encodeDisconnect(
   detail: string,
   serverReference: string | undefined,
 ): Uint8Array {
-  const reference = serverReference === undefined ? {} : { serverReference }
-  const variants: [DisconnectProperties, ...DisconnectProperties[]] = [
-    { ...reference, reasonString: detail },
-    reference,
-    {},
-  ]
-  return encodeWithin(bytesMax, variants, properties =>
+  const reference: { serverReference?: string } = serverReference === undefined ? {} : { serverReference }
+  return encodeWithin(bytesMax, [{ ...reference, reasonString: detail }, reference, {}], properties =>
     encode({ cmd: 'disconnect', reasonCode, properties }, 5),
   )
 }

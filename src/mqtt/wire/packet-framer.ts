@@ -91,27 +91,20 @@ export class PacketFramer {
   /** Completes the buffered packet with only the bytes it lacks, so that the rest of the chunk need not be copied. */
   #completeKept(chunk: Uint8Array, sink: PacketSink): PacketFault | undefined {
     let taken = 0
-    while (taken < chunk.length) {
-      const kept = this.#kept as Uint8Array
-      const header = this.#readHeader(kept, 0, this.#keptBytes)
+    for (;;) {
+      const header = this.#readHeader(this.#kept as Uint8Array, 0, this.#keptBytes)
       if (header === 'malformed') return badLength
-      let missing = 1
-      if (header === 'complete') {
-        if (this.#end > this.packetBytesMax) return this.#refuse(this.#end, chunk, taken, chunk.length)
-        missing = this.#end - this.#keptBytes
-      }
+      if (header === 'complete' && this.#end > this.packetBytesMax)
+        return this.#refuse(this.#end, chunk, taken, chunk.length)
+      const missing = header === 'complete' ? this.#end - this.#keptBytes : 1
+      if (missing <= 0) break
+      if (taken === chunk.length) return undefined
       const step = Math.min(missing, chunk.length - taken)
       this.#append(chunk, taken, taken + step)
       taken += step
-      if (header === 'complete' && step === missing) break
     }
     const length = this.#keptBytes
     const whole = this.#kept as Uint8Array
-    const header = this.#readHeader(whole, 0, length)
-    if (header === 'malformed') return badLength
-    if (header === 'incomplete') return undefined
-    if (this.#end > this.packetBytesMax) return this.#refuse(this.#end, chunk, taken, chunk.length)
-    if (this.#end > length) return undefined
     this.#clearBuffer()
     const fault = this.#emitPackets(whole, 0, length, sink)
     this.#isShared = false

@@ -52,28 +52,25 @@ function rule(type: ValueType, packets: readonly number[], positive = false): Pr
 const { connect, publish, puback, pubrec, pubrel, pubcomp, subscribe, disconnect, auth } = packetType
 
 /** The properties that a client may send, by identifier (MQTT 5 table 2-4). */
-const rules: readonly (PropertyRule | undefined)[] = (() => {
-  const table: (PropertyRule | undefined)[] = new Array<undefined>(0x2b).fill(undefined)
-  table[property.payloadFormatIndicator] = rule('flag', [publish, WILL_PROPERTIES])
-  table[property.messageExpiryInterval] = rule('uint32', [publish, WILL_PROPERTIES])
-  table[property.contentType] = rule('string', [publish, WILL_PROPERTIES])
-  table[property.responseTopic] = rule('string', [publish, WILL_PROPERTIES])
-  table[property.correlationData] = rule('binary', [publish, WILL_PROPERTIES])
-  table[property.subscriptionIdentifier] = rule('varint', [subscribe], true)
-  table[property.sessionExpiryInterval] = rule('uint32', [connect, disconnect])
-  table[property.authenticationMethod] = rule('string', [connect, auth])
-  table[property.authenticationData] = rule('binary', [connect, auth])
-  table[property.requestProblemInformation] = rule('flag', [connect])
-  table[property.willDelayInterval] = rule('uint32', [WILL_PROPERTIES])
-  table[property.requestResponseInformation] = rule('flag', [connect])
-  table[property.reasonString] = rule('string', [puback, pubrec, pubrel, pubcomp, disconnect, auth])
-  table[property.receiveMaximum] = rule('uint16', [connect], true)
-  table[property.topicAliasMaximum] = rule('uint16', [connect])
-  table[property.topicAlias] = rule('uint16', [publish])
-  table[property.userProperty] = rule('pair', [WILL_PROPERTIES, ...Object.values(packetType)])
-  table[property.maximumPacketSize] = rule('uint32', [connect], true)
-  return table
-})()
+const rules = new Array<PropertyRule | undefined>(0x2b).fill(undefined)
+rules[property.payloadFormatIndicator] = rule('flag', [publish, WILL_PROPERTIES])
+rules[property.messageExpiryInterval] = rule('uint32', [publish, WILL_PROPERTIES])
+rules[property.contentType] = rule('string', [publish, WILL_PROPERTIES])
+rules[property.responseTopic] = rule('string', [publish, WILL_PROPERTIES])
+rules[property.correlationData] = rule('binary', [publish, WILL_PROPERTIES])
+rules[property.subscriptionIdentifier] = rule('varint', [subscribe], true)
+rules[property.sessionExpiryInterval] = rule('uint32', [connect, disconnect])
+rules[property.authenticationMethod] = rule('string', [connect, auth])
+rules[property.authenticationData] = rule('binary', [connect, auth])
+rules[property.requestProblemInformation] = rule('flag', [connect])
+rules[property.willDelayInterval] = rule('uint32', [WILL_PROPERTIES])
+rules[property.requestResponseInformation] = rule('flag', [connect])
+rules[property.reasonString] = rule('string', [puback, pubrec, pubrel, pubcomp, disconnect, auth])
+rules[property.receiveMaximum] = rule('uint16', [connect], true)
+rules[property.topicAliasMaximum] = rule('uint16', [connect])
+rules[property.topicAlias] = rule('uint16', [publish])
+rules[property.userProperty] = rule('pair', [WILL_PROPERTIES, ...Object.values(packetType)])
+rules[property.maximumPacketSize] = rule('uint32', [connect], true)
 
 export function encodeUserProperty(name: string, value: string): Uint8Array {
   const texts = [name, value].map(text => Buffer.from(text))
@@ -299,7 +296,7 @@ function valueEndOf(bytes: Uint8Array, at: number, end: number, type: ValueType)
 /** Returns the end offset of the field with a two-byte length prefix at `at`, or -1 if it extends past `end`. */
 export function prefixedEnd(bytes: Uint8Array, at: number, end: number): number {
   if (at + 2 > end) return -1
-  const valueEnd = at + 2 + (((bytes[at] as number) << 8) | (bytes[at + 1] as number))
+  const valueEnd = at + 2 + uint16(bytes, at)
   return valueEnd <= end ? valueEnd : -1
 }
 

@@ -28,7 +28,6 @@ export class PublishDecoder {
   /** Why `topic` is not a valid topic name; undefined if it is. */
   topicFault: TopicFault | undefined = undefined
   qos: QoS = 0
-  duplicate = false
   retain = false
   /** The packet identifier; 0 at QoS 0. */
   packetId = 0
@@ -76,10 +75,9 @@ export class PublishDecoder {
     const qos = (first >> 1) & 3
     if (qos === 3) return malformed('QoS 3') // [MQTT-3.3.1-4]
     this.qos = qos as QoS
-    this.duplicate = (first & 8) !== 0
     this.retain = (first & 1) !== 0
     // [MQTT-3.3.1-2]; MQTT 3.1 leaves DUP undefined at QoS 0.
-    if (qos === 0 && this.duplicate && version > 3) return malformed('DUP at QoS 0')
+    if (qos === 0 && (first & 8) !== 0 && version > 3) return malformed('DUP at QoS 0')
     const topicEnd = prefixedEnd(bytes, bodyStart, end)
     if (topicEnd === -1) return malformed('topic is truncated')
     const topic = this.#topics.get(bytes, bodyStart + 2, topicEnd)
@@ -90,7 +88,7 @@ export class PublishDecoder {
     this.packetId = 0
     if (qos > 0) {
       if (at + 2 > end) return malformed('packet identifier is missing')
-      this.packetId = ((bytes[at] as number) << 8) | (bytes[at + 1] as number)
+      this.packetId = uint16(bytes, at)
       if (this.packetId === 0) return malformed('packet identifier 0') // [MQTT-2.2.1-3]
       at += 2
     }
