@@ -7,7 +7,7 @@ import { userPropertiesNamed } from '../wire/properties.ts'
 /** How far a subscription must have propagated before SUBACK is sent (PROTOCOL 1.4). */
 export type BarrierLevel = 'local' | AppliedLevel
 
-const LEVELS: readonly string[] = ['local', 'settled', 'quorum', 'all'] satisfies BarrierLevel[]
+const LEVELS: readonly BarrierLevel[] = ['local', 'settled', 'quorum', 'all']
 /** The SUBSCRIBE user property that selects the barrier level. */
 const BARRIER_PROPERTY = 'suback-barrier'
 
@@ -17,9 +17,8 @@ export function barrierLevelOf(
   configured: BarrierLevel,
 ): BarrierLevel | undefined {
   const asked = userPropertiesNamed(BARRIER_PROPERTY, properties, packetType.subscribe)
-  const [first] = asked
-  if (first === undefined) return configured
-  return asked.length === 1 && isLevel(first) ? first : undefined
+  if (asked.length === 0) return configured
+  return asked.length === 1 ? LEVELS.find(level => level === asked[0]) : undefined
 }
 
 export function barrierTimeoutOf(
@@ -27,8 +26,4 @@ export function barrierTimeoutOf(
   options: { readonly barrierTimeoutMs: number },
 ): number {
   return level === 'settled' ? limits.settledMs : options.barrierTimeoutMs
-}
-
-function isLevel(value: string): value is BarrierLevel {
-  return LEVELS.includes(value)
 }

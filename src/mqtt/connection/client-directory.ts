@@ -14,6 +14,8 @@ import type { Session } from '../session/session.ts'
 import type { SessionRegistry } from '../session/session-registry.ts'
 import { ANY_PACKET_BYTES } from '../wire/packet-types.ts'
 
+type Redirect = Pick<MqttOptions, 'serverReference' | 'serverMoved'>
+
 const PROTOCOLS = { 3: '3.1', 4: '3.1.1', 5: '5.0' }
 
 /** The session fields needed to filter a listing or to drain the node. */
@@ -27,13 +29,9 @@ export interface HeldSession {
 export class ClientDirectory {
   readonly #registry: SessionRegistry
   readonly #timeline: Pick<Timeline, 'wallAt'>
-  readonly #options: Pick<MqttOptions, 'serverReference' | 'serverMoved'>
+  readonly #options: Redirect
 
-  constructor(
-    registry: SessionRegistry,
-    timeline: Pick<Timeline, 'wallAt'>,
-    options: Pick<MqttOptions, 'serverReference' | 'serverMoved'>,
-  ) {
+  constructor(registry: SessionRegistry, timeline: Pick<Timeline, 'wallAt'>, options: Redirect) {
     this.#registry = registry
     this.#timeline = timeline
     this.#options = options

@@ -114,9 +114,11 @@ export abstract class ConnectionOutput<Services extends OutputServices> implemen
     return this.acknowledgements.open(type, packetId, bytes)
   }
 
-  /** Schedules a flush. Call it once all dependencies of a slot from `openSlot` have been registered. */
-  slotReady(): void {
-    this.#mark()
+  /** For a slot from `openSlot`, call it once all dependencies of the slot have been registered. */
+  scheduleFlush(): void {
+    if (this.#isMarked || this.state === 'closed') return
+    this.#isMarked = true
+    this.services.scheduler.mark(this)
   }
 
   /** Sends PUBREL. For a journaled session it first waits for the commit, so that the release survives a crash. */
@@ -124,7 +126,7 @@ export abstract class ConnectionOutput<Services extends OutputServices> implemen
     const slot = this.openSlot(packetType.pubrel, packetId)
     slot.reasonCode = reasonCode
     if (this.session?.isJournaled === true) slot.requireCommitted(this.services.journal.appended)
-    this.slotReady()
+    this.scheduleFlush()
   }
 
   awaitStore(): void {
@@ -165,13 +167,13 @@ export abstract class ConnectionOutput<Services extends OutputServices> implemen
     this.out.appendRun(payload, 0, payload.length)
     if (isGuarded) this.out.guarded = true
     this.#sendOutput(true)
-    this.#mark()
+    this.scheduleFlush()
   }
 
   written(isGuarded: boolean): void {
     if (isGuarded) this.out.guarded = true
     if (this.outputLength >= OUTPUT_CHUNK_BYTES) this.#sendOutput()
-    this.#mark()
+    this.scheduleFlush()
   }
 
   flush(): void {
@@ -188,12 +190,12 @@ export abstract class ConnectionOutput<Services extends OutputServices> implemen
   }
 
   onSettled(): void {
-    if (this.state !== 'closed') this.#mark()
+    if (this.state !== 'closed') this.scheduleFlush()
     else if (this.acknowledgements?.unsettledCount === 0) this.session?.publications.settled(this)
   }
 
   onBackpressureChanged(): void {
-    this.#mark()
+    this.scheduleFlush()
   }
 
   protected sendFinalOutput(): void {
@@ -266,11 +268,5 @@ export abstract class ConnectionOutput<Services extends OutputServices> implemen
 
   protected get out(): OutputBuffer {
     return (this.#output ??= new OutputBuffer(this.services.pool))
-  }
-
-  #mark(): void {
-    if (this.#isMarked || this.state === 'closed') return
-    this.#isMarked = true
-    this.services.scheduler.mark(this)
   }
 }

@@ -9,10 +9,11 @@ import type { ClientConnection } from './client-connection.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import { reason } from '../reason-codes.ts'
 
+type WatchServices = Pick<MqttServices, 'admission' | 'clock' | 'options' | 'slow'>
 type Timeout = 'connect' | 'keep-alive' | 'authentication' | 'suspension'
 
 export class ConnectionWatch {
-  readonly #services: Pick<MqttServices, 'admission' | 'clock' | 'options' | 'slow'>
+  readonly #services: WatchServices
   readonly #connections: ReadonlySet<ClientConnection>
   readonly #intervalMs: number
   readonly #pauses: PauseDetector
@@ -23,11 +24,7 @@ export class ConnectionWatch {
   #suspensionTimer: Timer | undefined
 
   /** The owner calls `check` every `intervalMs`. */
-  constructor(
-    services: Pick<MqttServices, 'admission' | 'clock' | 'options' | 'slow'>,
-    connections: ReadonlySet<ClientConnection>,
-    intervalMs: number,
-  ) {
+  constructor(services: WatchServices, connections: ReadonlySet<ClientConnection>, intervalMs: number) {
     this.#services = services
     this.#connections = connections
     this.#intervalMs = intervalMs

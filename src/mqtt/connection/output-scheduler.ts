@@ -15,7 +15,6 @@ export interface Flushable {
 export class OutputScheduler {
   readonly #clock: Clock
   #dirty: Flushable[] = []
-  #scheduled = false
   #waitingForStore = new Set<Flushable>()
   readonly #stopped = new Set<Flushable>()
 
@@ -26,9 +25,7 @@ export class OutputScheduler {
   /** Schedules a flush, normally at the end of this tick. The caller must not mark a connection again until it is flushed. */
   mark(connection: Flushable): void {
     this.#dirty.push(connection)
-    if (this.#scheduled) return
-    this.#scheduled = true
-    this.#clock.defer(this.#flushAll, 'output')
+    if (this.#dirty.length === 1) this.#clock.defer(this.#flushAll, 'output')
   }
 
   /** Schedules a flush after the journal's next commit. */
@@ -64,7 +61,6 @@ export class OutputScheduler {
   }
 
   readonly #flushAll = (): void => {
-    this.#scheduled = false
     const dirty = this.#dirty
     this.#dirty = []
     for (const connection of dirty) connection.flush()

@@ -5,11 +5,11 @@
  * `publishExcess: refuse`). The wait is capped at ten seconds, so that the client does not assume that the node is down. Other packets
  * ahead of that PUBLISH are handled immediately.
  */
+import type { ClientId } from '../../../core/ids.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
-import type { RateLimit } from '../../../core/rate-limit.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'
 import { packetType } from '../wire/packet-types.ts'
-import type { PublishAllowances } from './publish-allowances.ts'
+import type { Buckets, PublishAllowances } from './publish-allowances.ts'
 import type { ClientIdentity } from './connection-roles.ts'
 import type { ConnectionServices } from './connection-services.ts'
 
@@ -31,8 +31,8 @@ export class PublishThrottle {
   #isStopped = false
   readonly #connection: ThrottledConnection
   readonly #allowances: PublishAllowances
-  readonly #messages: RateLimit | undefined
-  readonly #bytes: RateLimit | undefined
+  readonly #clientId: ClientId
+  readonly #buckets: Buckets
   /** True if excess messages are refused instead of delayed. */
   readonly #refusesExcess: boolean
   #exceededAtMs = -Infinity
@@ -51,18 +51,16 @@ export class PublishThrottle {
   }
 
   private constructor(connection: ThrottledConnection, allowances: PublishAllowances) {
-    const { messages, bytes } = allowances.bucketsOf(connection.clientId ?? '')
     this.#allowances = allowances
     this.#connection = connection
-    this.#messages = messages
-    this.#bytes = bytes
+    this.#clientId = connection.clientId ?? ''
+    this.#buckets = allowances.bucketsOf(this.#clientId)
     this.#refusesExcess = connection.services.connectLimits.refusesExcess && connection.version === 5
   }
 
   /** True if a takeover may publish the client's backlog at once. */
   get mayFlush(): boolean {
-    const { clientId = '' } = this.#connection
-    return this.#allowances.mayFlush(clientId)
+    return this.#allowances.mayFlush(this.#clientId)
   }
 
   /** True if the client exceeded the limit recently. */
@@ -97,9 +95,7 @@ export class PublishThrottle {
   taken(first: number, byteCount: number): void {
     if (first >> 4 !== packetType.publish || this.isRefusing) return
     this.#spend(1, byteCount)
-    if (!this.#isStopped) return
-    const { clientId = '' } = this.#connection
-    this.#allowances.flushed(clientId, byteCount)
+    if (this.#isStopped) this.#allowances.flushed(this.#clientId, byteCount)
   }
 
   /** Marks the client as rate-limited and notes it for the log. Records an event unless it was already marked. */
@@ -115,12 +111,11 @@ export class PublishThrottle {
   stop(): void {
     this.#isStopped = true
     this.#pause?.cancel()
-    const { clientId = '' } = this.#connection
-    this.#allowances.keep(clientId, { messages: this.#messages, bytes: this.#bytes })
+    this.#allowances.keep(this.#clientId, this.#buckets)
   }
 
   /** Charges both limits and returns the time in ms until neither has a deficit. */
   #spend(messages: number, bytes: number): number {
-    return Math.max(this.#messages?.spend(messages) ?? 0, this.#bytes?.spend(bytes) ?? 0)
+    return Math.max(this.#buckets.messages?.spend(messages) ?? 0, this.#buckets.bytes?.spend(bytes) ?? 0)
   }
 }

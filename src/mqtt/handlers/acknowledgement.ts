@@ -67,7 +67,7 @@ export function applyAcknowledgement(
       slot.reasonCode = isKnown ? success : packetIdentifierNotFound
       // Wait for the commit: if crash recovery restored the packet id, its next use would look like a duplicate.
       if (isKnown && session.isJournaled) slot.requireCommitted(connection.services.journal.appended)
-      connection.slotReady()
+      connection.scheduleFlush()
       break
     }
   }

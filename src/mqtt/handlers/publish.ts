@@ -82,7 +82,7 @@ export function handlePublish(
     if (qos === 2) routeExactlyOnce(connection, publication, slot)
     else if (publication !== undefined) route(connection, publication, slot)
   } else slot.fail(verdict.reasonCode)
-  connection.slotReady()
+  connection.scheduleFlush()
   if (!slot.isFull) return 'continue'
   connection.awaitWake()
   return 'pause'

@@ -104,7 +104,7 @@ export function handleSubscribe(connection: Connection, packet: SubscribePacket)
     startRetained?.(isGranted)
   }
   slot.afterwards = begin
-  if (barrier === undefined || barrier === 'local' || created.length === 0) connection.slotReady()
+  if (barrier === undefined || barrier === 'local' || created.length === 0) connection.scheduleFlush()
   else awaitBarrier(connection, session, barrier, { slot, codes, created, begin }, early)
   return 'continue'
 }
@@ -206,7 +206,7 @@ export function handleUnsubscribe(
   const codes = filters.map(filter => unsubscribe(connection, session, filter))
   const slot = connection.openSlot(0, packetId, encodeUnsuback(connection.version, packetId, codes))
   if (session.isJournaled) slot.requireCommitted(services.journal.appended)
-  connection.slotReady()
+  connection.scheduleFlush()
   return 'continue'
 }
 
