@@ -61,7 +61,9 @@ export class HybridClock {
 
   /** Merges a timestamp stored by this node, however far ahead it is. */
   restore(time: number): void {
-    if (time > this.#last) this.#note(time)
+    if (time <= this.#last) return
+    this.#last = time
+    this.#lastAtMs = this.#clock.now()
   }
 
   /** Returns the time since a timestamp was issued, by this clock. */
@@ -86,11 +88,6 @@ export class HybridClock {
     const excess = this.#last - Math.floor(this.#clock.wallNow() - sinceMs) * STEPS_PER_MS
     this.#last -= excess
     return excess
-  }
-
-  #note(time: number): void {
-    this.#last = time
-    this.#lastAtMs = this.#clock.now()
   }
 }
 

@@ -15,7 +15,7 @@ import type { Random } from '../../../core/ports/random.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { reason } from '../reason-codes.ts'
 import { MemoryStream } from './memory-stream.ts'
-import { receivedMessage, type ReceivedMessage } from './messages.ts'
+import type { ReceivedMessage } from './messages.ts'
 import { nodeUnavailable } from './ordered-publisher.ts'
 
 const VERSION_5 = { protocolVersion: 5 }
@@ -111,9 +111,8 @@ export class InProcessClient {
     }
   }
 
-  #onPublish(packet: IPublishPacket): void {
-    const { qos, messageId = 0 } = packet
-    this.#listener.onMessage(receivedMessage(packet), reasonCode => {
+  #onPublish({ topic, payload, qos, retain, properties = {}, messageId = 0 }: IPublishPacket): void {
+    this.#listener.onMessage({ topic, payload: payload as Buffer, qos, retain, properties }, reasonCode => {
       if (qos > 0) this.#send({ cmd: qos === 1 ? 'puback' : 'pubrec', messageId, reasonCode })
     })
   }

@@ -64,16 +64,6 @@ export function publicationOf(message: OutgoingMessage, nowMs: number): Publicat
   }
 }
 
-export function receivedMessage({
-  topic,
-  payload,
-  qos,
-  retain,
-  properties = {},
-}: IPublishPacket): ReceivedMessage {
-  return { topic, payload: payload as Buffer, qos, retain, properties }
-}
-
 /** Encodes the properties in an otherwise empty PUBLISH and decodes that, so that they are validated like a client's. */
 function encodeProperties(
   properties: MessageProperties,
