@@ -322,6 +322,32 @@ describe('A subscriber’s last retained write', () => {
       assert.deepEqual(payloadsOf(await receiveAll(harness, other)), ['stored'])
     })
 
+    for (const [when, order] of [
+      ['after', ['older', 'stored']],
+      ['before', ['stored', 'older']],
+    ] as const)
+      it(`survives a crash before the flush if the session skips its forward ${when} an older write`, async () => {
+        const { retained, sessions } = harness.broker
+        const session = sessions.held.get('reader') ?? assert.fail()
+        const id = { incarnation: 99, number: 1 }
+        const forwards = {
+          older: entryOf('older', 0, retained.hybridClock.next()),
+          stored: { ...entryOf('stored', 1, retained.hybridClock.next()), id },
+        }
+        // The session has received the stored write on its previous node.
+        session.history.restore({ watermarks: [id] })
+        Object.assign(harness.forwarder, { whenFlushed: () => undefined })
+        retained.apply(forwards.stored)
+        const match = session.subscriptions.get('#') ?? assert.fail()
+        harness.broker.repeats.expectForward(forwards.stored, match, 0)
+        for (const name of order) session.deliver(forwards[name], match)
+        await harness.clock.advance(500)
+        assert.equal(payloadsOf(reader.of('publish'))[0], 'older')
+        harness = await harness.afterCrash()
+        reader = await harness.connect('reader', PERSISTENT)
+        assert.deepEqual(await received(), ['stored'])
+      })
+
     it('is a deletion that is stored while the payload for a repeat is being read', async () => {
       const { retained } = harness.broker
       await write('stored', 1)

@@ -12,6 +12,8 @@ export interface RepeatPort {
   delivered(session: Recipient, write: RetainedEntry, copy: IdentifiedCopy, isSent: boolean): void
   /** The session has not taken a retransmitted write, because it has had it before. */
   skipped(session: Recipient, write: RetainedEntry, qos: QoS): void
+  /** The session has not taken a forwarded write, because it has had it on its previous node. */
+  skippedForward(session: Recipient, write: RetainedEntry): void
   /** The session has sent a message that had been waiting. */
   sentFromQueue(session: Recipient, message: Publication, copy: IdentifiedCopy): void
   /** True for a waiting repeat if the session has last sent the same or a newer write on its topic. Each owner may have queued one. */

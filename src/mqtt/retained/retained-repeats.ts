@@ -98,9 +98,7 @@ export class RetainedRepeats implements RepeatPort {
       this.#noteIfUnstored(write)
       if (isTombstone(write) && this.#retained.sharing?.view === undefined)
         this.#stored.noteReceived(write, session)
-      // A session that has had the write on another node skips the forward, so its postponed repeat still needs the flush.
-      if (this.#awaited.size > 0 && write.isRepeat !== true && !this.#postponed.has(topic))
-        this.#awaited.delete(topic)
+      if (write.isRepeat !== true) this.#forwardArrived(topic)
     } else if (this.#stored.hasSameContent(write)) this.#settle(session, topic)
     // A waiting write is reported again when it is sent.
     else if (isSent || this.#mayRepeatEarly(session, topic)) this.#repeat(session, topic)
@@ -122,6 +120,14 @@ export class RetainedRepeats implements RepeatPort {
     const stored = this.#stored
     if (qos > 0 ? stored.isCurrent(write) || stored.hasSameContent(write) : stored.hasChangedContent(write))
       this.#repeat(session, write.topic)
+  }
+
+  /** Does not wait for the flush, because a crash would lose the postponed repeat. A tail, however, may still bring the write. */
+  skippedForward(session: Recipient, write: RetainedEntry): void {
+    const { topic } = write
+    if (!this.#awaited.has(topic) || hasTails(session) || !this.#stored.isCurrent(write)) return
+    if (this.#removePostponed(session, topic)) this.#repeat(session, topic, true)
+    this.#forwardArrived(topic)
   }
 
   sentFromQueue(session: Recipient, message: Publication, copy: IdentifiedCopy): void {
@@ -223,8 +229,19 @@ export class RetainedRepeats implements RepeatPort {
   #settle(session: Recipient, topic: string): void {
     if (this.#outdated.size > 0) this.#outdated.get(session)?.delete(topic)
     if (this.#due.size > 0) this.#due.get(topic)?.delete(session)
-    const postponed = this.#postponed.size > 0 ? this.#postponed.get(topic) : undefined
-    if (postponed?.delete(session) === true && postponed.size === 0) this.#postponed.delete(topic)
+    if (this.#postponed.size > 0) this.#removePostponed(session, topic)
+  }
+
+  /** A repeat that remains postponed, such as that of a session with a tail, still needs the flush. */
+  #forwardArrived(topic: string): void {
+    if (this.#awaited.size > 0 && !this.#postponed.has(topic)) this.#awaited.delete(topic)
+  }
+
+  #removePostponed(session: Recipient, topic: string): boolean {
+    const postponed = this.#postponed.get(topic)
+    if (postponed?.delete(session) !== true) return false
+    if (postponed.size === 0) this.#postponed.delete(topic)
+    return true
   }
 
   #postpone(session: Recipient, topic: string): void {

@@ -129,10 +129,11 @@ export abstract class SessionDelivery extends SessionSending {
   }
 
   #skipDuplicate(publication: Publication, match: LocalMatch): void {
-    if (publication.isStoredAgain !== true || match.group !== undefined || !this.isClient) return
+    if (publication.stamp === undefined || match.group !== undefined || !this.isClient) return
     const { repeats } = this.services
     const write = publication as RetainedEntry
-    if (this.departure === undefined) repeats.skipped(this, write, match.qos)
+    if (publication.isStoredAgain !== true) repeats.skippedForward(this, write)
+    else if (this.departure === undefined) repeats.skipped(this, write, match.qos)
     // The new owner may never see this write, so the repeat goes into the migration tail.
     else if (!repeats.isOutdated(write)) this.deliverRepeat(repeatOf(write), match)
   }
