@@ -221,8 +221,9 @@ export class RetainedSync {
     )
   }
 
-  /** The earliest `agreedUntilMs` of the linked peers; 0 if there is none. */
+  /** The earliest `agreedUntilMs` of the linked peers; 0 if there is none, unless this node is the only member. */
   get allAgreedUntilMs(): number {
+    if (this.#incarnations.size === 0) return this.#clock.wallNow()
     const times = [...this.#peers.values()].filter(peer => peer.isLinkUp).map(peer => peer.agreedUntilMs)
     return times.length === 0 ? 0 : Math.min(...times)
   }

@@ -84,11 +84,11 @@ describe('A subscriber’s last retained write after a long outage', () => {
   describe('after a queued message that is older than the tombstones', () => {
     let watcher: SimClient
 
-    async function whileOffline(act: () => unknown): Promise<void> {
-      world = await ClusterWorld.start(1, { retained: { retainedTombstoneTtlMs: TOMBSTONE_TTL_MS } })
+    async function whileOffline(act: () => unknown, nodes = 3): Promise<void> {
+      world = await ClusterWorld.start(1, { nodes, retained: { retainedTombstoneTtlMs: TOMBSTONE_TTL_MS } })
       await world.clock.advance(20_000)
       watcher = await world.subscribe('watcher', 'node-0', 'light')
-      writer = await world.connect('writer', 'node-1')
+      writer = await world.connect('writer', nodes === 1 ? 'node-0' : 'node-1')
       watcher.dropConnection(false)
       await world.clock.advance(5000)
       writer.publish('light', 1, { retain: true })
@@ -107,6 +107,12 @@ describe('A subscriber’s last retained write after a long outage', () => {
         await reconnect()
         assert.deepEqual(received(), ['writer-1', ''])
       })
+
+    it('is a deletion on a single node too', async () => {
+      await whileOffline(() => writer.publish('light', 0, { retain: true, isEmpty: true }), 1)
+      await reconnect()
+      assert.deepEqual(received(), ['writer-1', ''])
+    })
 
     it('is that message if it is still stored', async () => {
       await whileOffline(() => writer.publish('other', 1, { retain: true, isEmpty: true }))
