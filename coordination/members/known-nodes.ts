@@ -14,7 +14,12 @@ import { readFormerMember } from './former-members.ts'
 import { Backoff } from '../../core/backoff.ts'
 import type { StartWrites } from '../replication/disk-authority.ts'
 import { decodeReplicaRecord, encodeReplicaRecord } from '../records/replica-record.ts'
-import { decodeIncarnation, encodeIncarnation, incarnationAt } from '../records/incarnation-record.ts'
+import {
+  decodeIncarnation,
+  encodeIncarnation,
+  incarnationAt,
+  type StoredIncarnation,
+} from '../records/incarnation-record.ts'
 import { isAbsent, isAtRevision, newNonce, resultOf } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
@@ -47,10 +52,8 @@ export class KnownNodes {
   readonly #onChanged: () => void
   #known = new Set<NodeId>()
   #retired = new Set<NodeId>()
-  readonly #incarnations = new Map<NodeId, LastIncarnation>()
-  readonly #overUpTo = new Map<NodeId, Incarnation>()
-  /** For each node whose data directory was empty at first: the incarnation that began to use it, and when. */
-  readonly #emptyStarts = new Map<NodeId, { readonly incarnation: Incarnation; readonly wallMs: number }>()
+  /** The value of each incarnation key; undefined if it is malformed. */
+  readonly #incarnations = new Map<NodeId, StoredIncarnation | undefined>()
   /** The marks of the retired nodes, and those that a restored store has lost and that are being written again. */
   readonly #marks = new Map<NodeId, Retirement>()
   /** The ids without an incarnation key that this process was asked about, usually because its disk has data for them. */
@@ -94,9 +97,10 @@ export class KnownNodes {
    */
   hasLostDataOf(nodeId: NodeId, { epoch, revision }: FencingToken): boolean {
     if ((this.#marks.get(nodeId)?.revision ?? 0) > revision && this.hasLeftPermanently(nodeId)) return true
-    const start = this.#emptyStarts.get(nodeId)
-    if (start === undefined || start.incarnation <= incarnationAt(epoch, revision)) return false
-    return this.#context.clock.wallNow() - start.wallMs >= this.#context.memberHorizonMs
+    const last = this.#incarnations.get(nodeId)
+    if (last?.wasDirEmpty !== true || last.sameDirSinceMs === undefined) return false
+    if (last.sameDirSince <= incarnationAt(epoch, revision)) return false
+    return this.#context.clock.wallNow() - last.sameDirSinceMs >= this.#context.memberHorizonMs
   }
 
   retirementOf(nodeId: NodeId): Pick<Retirement, 'revision' | 'isForgotten'> | undefined {
@@ -110,7 +114,8 @@ export class KnownNodes {
 
   /** True if the node's incarnation key records that incarnation as ended; see `IncarnationRecord.overUpTo`. */
   isOver(nodeId: NodeId, incarnation: Incarnation): boolean {
-    return incarnation <= (this.#overUpTo.get(nodeId) ?? this.#lastOfFormerMember(nodeId) ?? -Infinity)
+    if (this.#incarnations.has(nodeId)) return incarnation <= (this.#incarnations.get(nodeId)?.overUpTo ?? 0)
+    return incarnation <= (this.#lastOfFormerMember(nodeId) ?? -Infinity)
   }
 
   /** Resolves once the nodes are loaded. */
@@ -124,8 +129,6 @@ export class KnownNodes {
           const known = new Set<NodeId>()
           this.#marks.clear()
           this.#incarnations.clear()
-          this.#overUpTo.clear()
-          this.#emptyStarts.clear()
           this.#lookups.clear()
           for (const entry of entries) {
             const nodeId = keys.parseIncarnation(entry.key)
@@ -254,7 +257,7 @@ export class KnownNodes {
   }
 
   #lastOfFormerMember(nodeId: NodeId): Incarnation | undefined {
-    if (!this.#isLoaded || this.#overUpTo.has(nodeId)) return undefined
+    if (!this.#isLoaded || this.#incarnations.has(nodeId)) return undefined
     let lookup = this.#lookups.get(nodeId)
     if (lookup === undefined) void this.#lookUp(nodeId, (lookup = { last: undefined, usedAtMs: 0 }))
     lookup.usedAtMs = this.#context.clock.now()
@@ -283,22 +286,15 @@ export class KnownNodes {
     if (nodeId === undefined || !this.#retired.delete(nodeId)) return
     for (const [id, { usedAtMs }] of this.#lookups)
       if (clock.now() - usedAtMs > LOOKUP_IDLE_MS) this.#lookups.delete(id)
-    this.#lookups.set(nodeId, { last: this.#overUpTo.get(nodeId), usedAtMs: clock.now() })
+    this.#lookups.set(nodeId, { last: this.#incarnations.get(nodeId)?.overUpTo, usedAtMs: clock.now() })
     this.#marks.delete(nodeId)
     this.#incarnations.delete(nodeId)
-    this.#overUpTo.delete(nodeId)
-    this.#emptyStarts.delete(nodeId)
   }
 
   #learn(nodeId: NodeId, entry: CoordinationEntry): void {
     this.#lookups.delete(nodeId)
     const record = decodeIncarnation(entry, this.#context.epoch())
-    if (record === undefined) this.#incarnations.delete(nodeId)
-    else this.#incarnations.set(nodeId, record)
-    this.#overUpTo.set(nodeId, record?.overUpTo ?? 0)
-    if (record?.wasDirEmpty === true && record.sameDirSinceMs !== undefined)
-      this.#emptyStarts.set(nodeId, { incarnation: record.sameDirSince, wallMs: record.sameDirSinceMs })
-    else this.#emptyStarts.delete(nodeId)
+    this.#incarnations.set(nodeId, record)
     if (record?.isRetired === true) {
       const { incarnation, overUpTo, isForgotten } = record
       this.#marks.set(nodeId, {
