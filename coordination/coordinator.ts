@@ -226,7 +226,9 @@ export class Coordinator {
       pausedWithin: presence.pausedWithin,
       willPublisher,
     }))
-    this.leadership = new Leadership(context, {
+    const isRefused = (id: NodeId): boolean => membership.refused().some(member => member.nodeId === id)
+    const candidate = { ...writer, isRefused }
+    this.leadership = new Leadership(candidate, {
       onChanged: term => this.#emit(listener => listener.onLeaderChanged?.(term?.leader)),
       onElected: term => {
         duties.begin(term)
@@ -269,12 +271,7 @@ export class Coordinator {
     if (!this.#hasLeft) await this.replication.records.start()
     if (this.#hasLeft) throw leftMeanwhile()
     this.#trackAbsentNodes(current, configuredIdOf({ ...description, nodeId: this.#options.nodeId }))
-    this.leadership.start({
-      nodeId: this.#options.nodeId,
-      memberKey: this.#registration.key,
-      leaseId: () => this.presence.activeLeaseId,
-      isRefused: id => this.refusedMembers.some(({ nodeId }) => nodeId === id),
-    })
+    this.leadership.start()
     this.#isJoined = true
     this.unseen.start()
     return this.incarnation

@@ -28,8 +28,8 @@ export interface LeaderContext extends Omit<CoordinationContext, 'nodeId'> {
   readonly willPublisher: WillPublisherSource
   /** How long departed nodes are remembered, including the members that this node saw disappear (PROTOCOL 7.5). */
   readonly memberHorizonMs: number
-  /** Time after a death up to which a pending failover extends `LeaderDeaths.graceEndMs`; default 0. See also `FAILOVER_GRACE_MS`. */
-  readonly failoverGraceMs?: number
-  /** How long this node was paused during the last `periodMs`, which extends `LeaderDeaths.graceEndMs`; default 0. */
-  readonly pausedWithin?: (periodMs: number) => number
+  /** Time after a death up to which a pending failover extends `LeaderDeaths.graceEndMs`. See also `FAILOVER_GRACE_MS`. */
+  readonly failoverGraceMs: number
+  /** How long this node was paused during the last `periodMs`, which extends `LeaderDeaths.graceEndMs`. */
+  readonly pausedWithin: (periodMs: number) => number
 }

@@ -120,8 +120,8 @@ export class LeaderDeaths {
     const isSucceeded = (this.#context.liveness.liveIncarnation(nodeId) ?? 0) > incarnation
     if (isDrained || isSucceeded) return sinceMs
     // A replicated node's lease is short and may expire during a mere pause, so wait up to `failoverGraceMs` for its failover.
-    const { liveness, timeline, pausedWithin, failoverGraceMs = 0 } = this.#context
-    const startMs = sinceMs + (pausedWithin?.(timeline.now() - sinceMs) ?? 0)
+    const { liveness, timeline, pausedWithin, failoverGraceMs } = this.#context
+    const startMs = sinceMs + pausedWithin(timeline.now() - sinceMs)
     const heldMs = Math.min(startMs + failoverGraceMs, timeline.now() + FAILOVER_CHECK_INTERVAL_MS)
     return Math.max(startMs + RETURN_GRACE_MS, liveness.isAwaited(nodeId) ? heldMs : -Infinity)
   }

@@ -5,21 +5,18 @@
  * A node campaigns whenever there is no leader, unless it has no lease, is suspended or has resigned. Invariant: it considers
  * itself leader only after the watch has reported the key on its own lease, never a key left by an earlier incarnation.
  */
-import type { NodeId } from '../../core/ids.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { CoordinationEntry, CoordinationWatch } from '../../core/ports/coordination-store.ts'
 import { isAbsent, isAtRevision, isPresent, keyOf } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
-type LeadershipContext = Pick<CoordinationContext, 'store' | 'clock' | 'random' | 'keys'>
-
-interface Candidate {
-  readonly nodeId: NodeId
-  readonly memberKey: string
+interface LeadershipContext extends Omit<CoordinationContext, 'logger'> {
+  incarnation(): Incarnation
   /** The lease to campaign on; undefined while the node has none or is suspended. */
   leaseId(): string | undefined
   /** True for a member of an unsupported release. It can win an election, but would publish no wills, so it is deposed. */
-  isRefused?(nodeId: NodeId): boolean
+  isRefused(nodeId: NodeId): boolean
 }
 
 /** A leadership term as observed by this node. */
@@ -63,7 +60,6 @@ export class Leadership {
   previous: readonly PastTerm[] = []
   readonly #context: LeadershipContext
   readonly #listener: LeadershipListener
-  #candidate: Candidate | undefined
   #watch: CoordinationWatch | undefined
   #retry: Timer | undefined
   #current: Term | undefined
@@ -100,9 +96,8 @@ export class Leadership {
     return this.#isLeading
   }
 
-  start(candidate: Candidate): void {
+  start(): void {
     const { store, keys } = this.#context
-    this.#candidate = candidate
     this.#watch = store.watch(keys.leader, {
       onReset: entries => this.#observe(entries.find(({ key }) => key === keys.leader)),
       onEvents: events => {
@@ -133,7 +128,7 @@ export class Leadership {
   }
 
   get #isVacant(): boolean {
-    return this.#current === undefined || this.#candidate?.isRefused?.(this.#current.leader) === true
+    return this.#current === undefined || this.#context.isRefused(this.#current.leader)
   }
 
   get #hasResigned(): boolean {
@@ -171,7 +166,7 @@ export class Leadership {
   }
 
   #isOwn({ value, leaseId }: CoordinationEntry): boolean {
-    return this.#leaseId === leaseId && new TextDecoder().decode(value) === this.#candidate?.nodeId
+    return this.#leaseId === leaseId && new TextDecoder().decode(value) === this.#context.nodeId
   }
 
   #depose(): void {
@@ -200,13 +195,12 @@ export class Leadership {
   }
 
   #campaign(): void {
-    const candidate = this.#candidate
-    if (candidate === undefined || this.#isClosed || this.#hasResigned) return
+    if (this.#isClosed || this.#hasResigned) return
     this.#scheduleRetry(() => this.#campaign())
-    const leaseId = candidate.leaseId()
+    const leaseId = this.#context.leaseId()
     if (leaseId === undefined) return
     this.#leaseId = leaseId
-    this.#run(candidate, leaseId).catch(() => undefined)
+    this.#run(leaseId).catch(() => undefined)
   }
 
   #scheduleRetry(task: () => void): void {
@@ -216,14 +210,14 @@ export class Leadership {
   }
 
   /** Sends one campaign; the watch reports the winner. */
-  async #run({ nodeId, memberKey }: Candidate, leaseId: string): Promise<void> {
-    const { store, keys } = this.#context
+  async #run(leaseId: string): Promise<void> {
+    const { store, keys, nodeId, incarnation } = this.#context
     const refusedTerm = this.#isVacant ? this.#current?.term : undefined
     const isVacant =
       refusedTerm === undefined ? isAbsent(keys.leader) : isAtRevision(keys.leader, refusedTerm)
     const value = new TextEncoder().encode(nodeId)
     const outcome = await store.transact({
-      compare: [isVacant, isPresent(memberKey)],
+      compare: [isVacant, isPresent(keys.member(nodeId, incarnation()))],
       success: [{ type: 'put', key: keys.leader, value, leaseId }],
       failure: [],
     })

@@ -66,9 +66,18 @@ export class SimLeader {
         doAllMembersSupport: () => true,
       },
       memberHorizonMs: limits.memberHorizonMs,
+      failoverGraceMs: 0,
+      pausedWithin: () => 0,
       willPublisher: () => will => this.#publish(will),
     })
-    this.leadership = new Leadership(context, {
+    const candidate = {
+      ...context,
+      nodeId,
+      incarnation: () => this.incarnation,
+      leaseId: () => this.leaseId,
+      isRefused: () => false,
+    }
+    this.leadership = new Leadership(candidate, {
       onChanged: term => this.terms.push(term?.leader ?? 'none'),
       onElected: term => this.duties.begin(term),
       onDeposed: () => this.duties.end(),
@@ -101,7 +110,7 @@ export class SimLeader {
         this.duties.onMembersChanged([...this.#live.values()])
       },
     })
-    this.leadership.start({ nodeId: this.nodeId, memberKey, leaseId: () => this.leaseId })
+    this.leadership.start()
     await clock.advance(50)
     return this
   }
