@@ -9,7 +9,6 @@ import { errorMessage, type GrapevineError } from '../core/errors.ts'
 import type { ClientId, Incarnation, NodeId } from '../core/ids.ts'
 import { limits } from '../core/limits.ts'
 import type { InSyncRecord } from '../core/ports/replication/in-sync-record.ts'
-import type { EpochMemory } from '../core/ports/storage/epoch-memory.ts'
 import {
   configuredIdOf,
   type Member,
@@ -24,7 +23,6 @@ import { ReplicationCoordinator } from './replication/replication-coordinator.ts
 import { LeaderDuties } from './leader/leader-duties.ts'
 import type { PublishWill } from './wills/due-will.ts'
 import { Leadership } from './leader/leadership.ts'
-import { AwaitedOwners } from './members/awaited-owners.ts'
 import { KnownNodes } from './members/known-nodes.ts'
 import { LoadReport } from './members/load-report.ts'
 import { Membership } from './members/membership.ts'
@@ -64,9 +62,6 @@ export interface CoordinatorListener {
   onFailed?(error: GrapevineError): void
 }
 
-/** The default `epochMemory`. It remembers no epoch, so the node cannot detect a replaced store at startup. */
-const NO_EPOCH_MEMORY: EpochMemory = { load: () => Promise.resolve(undefined), save: () => {} }
-
 export class Coordinator {
   /** Returns the sequence of this node's announced interest. Routing sets it. */
   interestSequence = (): number => 0
@@ -88,7 +83,6 @@ export class Coordinator {
   readonly renewIntervalMs: number
   readonly #ports: CoordinatorPorts
   readonly #options: CoordinatorOptions
-  readonly #owners: AwaitedOwners
   readonly #registration: Registration
   readonly #load: LoadReport
   readonly #membership: Membership
@@ -99,7 +93,7 @@ export class Coordinator {
   #hasLeft = false
 
   constructor(ports: CoordinatorPorts, options: CoordinatorOptions) {
-    const { transport, clock, storeSize, epochMemory: memory = NO_EPOCH_MEMORY } = ports
+    const { transport, clock, storeSize } = ports
     const { cluster, nodeId, dataDirId, lockId, isRenamed = false } = options
     const { leaseTtlMs, failoverAfterMs = leaseTtlMs, initialMode = 'gossip' } = options
     const lease = options.isReplicated === true ? shortened(options, failoverAfterMs) : options
@@ -112,25 +106,16 @@ export class Coordinator {
     const context = { ...ports, store, keys, nodeId, channel }
 
     // Components for this node's own membership.
-    const owners = (this.#owners = new AwaitedOwners(nodeId))
     const epoch = (this.epoch = new ClusterEpoch({
       ...context,
-      memory,
-      owners,
       revision: store.revision,
       onReplaced: reason => this.presence.onStoreReplaced(reason),
       onClaimed: () => this.replication.epochChanged(),
     }))
-    const replication = (this.replication = new ReplicationCoordinator({
-      ...context,
-      epoch,
-      dataDirId,
-      isRenamed,
-    }))
-    const { diskAuthority } = replication
+    this.replication = new ReplicationCoordinator({ ...context, epoch, dataDirId, isRenamed })
     const registration = (this.#registration = new Registration({
       ...context,
-      diskAuthority,
+      diskAuthority: this.replication.diskAuthority,
       dataDirId,
       lockId,
       interestSequence: () => this.interestSequence(),
@@ -158,10 +143,13 @@ export class Coordinator {
     const presenceContext = { ...context, epoch, clock: ports.systemClock ?? clock }
     const presence = (this.presence = new Presence(presenceContext, lease, registration, requester, {
       onSuspended: reason => this.#emit(listener => listener.onSuspended?.(reason)),
-      onResumed: (lost, hasReregistered) => this.#onResumed(lost, hasReregistered),
+      onResumed: (lost, hasReregistered) => {
+        this.ownership.resumed(lost)
+        this.#emit(listener => listener.onResumed?.(lost, hasReregistered))
+      },
       onStoreRecovered: () => this.#membership.dropLapsed(),
       onChecked: () => this.isolation.check(this.presence.isOnPeerLeases),
-      onFailed: error => this.#onFailed(error),
+      onFailed: error => this.#emit(listener => listener.onFailed?.(error)),
     }))
     this.#load = new LoadReport(clock, change => presence.describe(change))
 
@@ -207,15 +195,14 @@ export class Coordinator {
     this.routes = new RouteRecords({ ...writer, onWritten: bytes => mode.quota.onWritten(bytes) })
     const isStoreFull = (): boolean => storeSize?.isNearQuota() ?? false
     const modeDriver = new ModeDriver({ ...context, follower: mode, isStoreFull })
+    const liveIncarnation = (id: NodeId) => members().find(member => member.nodeId === id)?.incarnation
     const duties = (this.duties = new LeaderDuties({
       ...context,
       liveness: {
         isLive: (id, number) => membership.isLive(id, number),
-        liveIncarnation: id => members().find(member => member.nodeId === id)?.incarnation,
+        liveIncarnation,
         mayTakeFrom,
-        isAwaited: id =>
-          !members().some(({ nodeId: member }) => member === id) &&
-          this.#failureStatusOf(id) === 'failing-over',
+        isAwaited: id => liveIncarnation(id) === undefined && failureStatusOf(id) === 'failing-over',
         isOver,
         hasLeftPermanently: id => this.knownNodes.hasLeftPermanently(id),
         mayOwnUnknownSessions: id => epoch.awaited.includes(id),
@@ -290,7 +277,7 @@ export class Coordinator {
   /** Retires this node's former ids, and tracks every other absent node as a possible owner of sessions. */
   #trackAbsentNodes(epoch: number, configuredId: NodeId): void {
     // An id that is still tracked as an owner has not completed its failover.
-    const owners = new Map(this.#owners.claims())
+    const owners = new Map(this.epoch.owners.claims())
     const formerIds = new Set(this.replication.records.formerIds())
     // If the former id's disk was lost, its restored record does not list this disk.
     if (this.#options.nodeId !== configuredId && this.#options.isRenamed !== true)
@@ -298,7 +285,7 @@ export class Coordinator {
         if (this.epoch.wasKnownBeforeRestore(this.knownNodes.lastOf(id)?.incarnation)) formerIds.add(id)
     for (const id of formerIds) if (!owners.has(id)) this.knownNodes.retireFormerId(id, this.incarnation)
     const absent = this.absentNodes.filter(id => !owners.has(id) && !formerIds.has(id))
-    for (const id of absent) this.#owners.addAbsent(id, epoch)
+    for (const id of absent) this.epoch.owners.addAbsent(id, epoch)
     if (absent.length > 0) this.epoch.noteOwners()
   }
 
@@ -474,18 +461,8 @@ export class Coordinator {
 
   /** Tracks which nodes have reclaimed their sessions since the coordination store was replaced. */
   #observeOwners(): void {
-    if (this.#owners.observe(this.#membership.list(), id => this.knownNodes.isRetired(id)))
+    if (this.epoch.owners.observe(this.#membership.list(), id => this.knownNodes.isRetired(id)))
       this.epoch.noteOwners()
-  }
-
-  #onResumed(lost: readonly ClientId[], hasReregistered: boolean): void {
-    this.ownership.resumed(lost)
-    this.#emit(listener => listener.onResumed?.(lost, hasReregistered))
-  }
-
-  #onFailed(error: GrapevineError): void {
-    this.#ports.logger.error(error.message, { event: 'coordination.failed' })
-    this.#emit(listener => listener.onFailed?.(error))
   }
 
   #emit(call: (listener: CoordinatorListener) => void): void {

@@ -126,13 +126,9 @@ export class Presence {
     return this.#phase === 'active' && this.#lease.isHeld() ? this.#generation : undefined
   }
 
-  get leaseId(): string | undefined {
-    return this.#lease.leaseId
-  }
-
   /** The lease to attach writes to; undefined while the node has none or may not act. */
   get activeLeaseId(): string | undefined {
-    return this.isActive() ? this.leaseId : undefined
+    return this.isActive() ? this.#lease.leaseId : undefined
   }
 
   isActive(): boolean {
@@ -370,6 +366,7 @@ export class Presence {
     if (this.#phase !== 'recovering') return
     this.#phase = 'failed'
     this.#lease.abandon()
+    this.#context.logger.error(error.message, { event: 'coordination.failed' })
     this.#listener.onFailed(error)
   }
 }

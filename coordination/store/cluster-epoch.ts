@@ -11,7 +11,7 @@ import type { CoordinationEntry, CoordinationWatch } from '../../core/ports/coor
 import type { FencingToken, Incarnation, NodeId } from '../../core/ids.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { PrimaryDiskMark, EpochMark, EpochMemory } from '../../core/ports/storage/epoch-memory.ts'
-import type { AwaitedOwners } from '../members/awaited-owners.ts'
+import { AwaitedOwners } from '../members/awaited-owners.ts'
 import { incarnationAt } from '../records/incarnation-record.ts'
 import { entryOf, isAtRevision, keyOf, readOnly, resultOf } from './store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
@@ -20,8 +20,8 @@ interface ClusterEpochContext extends Pick<
   CoordinationContext,
   'store' | 'clock' | 'logger' | 'keys' | 'nodeId'
 > {
-  readonly memory: EpochMemory
-  readonly owners: AwaitedOwners
+  /** See `CoordinatorPorts.epochMemory`. */
+  readonly epochMemory?: EpochMemory
   /** The highest revision the store has returned since it was last replaced. */
   revision(): number
   /** The listener for store replacement. It must call `settle` before writing; `reason` is for logs. */
@@ -37,6 +37,7 @@ const LAST_CLAIM_DELAY_MS = 1000
 const CLAIMED_AFTER_MS = 15_000
 
 export class ClusterEpoch {
+  readonly owners: AwaitedOwners
   readonly #context: ClusterEpochContext
   #remembered: EpochMark | undefined
   #saved: EpochMark | undefined
@@ -59,6 +60,7 @@ export class ClusterEpoch {
 
   constructor(context: ClusterEpochContext) {
     this.#context = context
+    this.owners = new AwaitedOwners(context.nodeId)
   }
 
   /** The epoch that this node has adopted; 0 before the first `settle`. */
@@ -143,14 +145,14 @@ export class ClusterEpoch {
     if (this.#current > 0) this.#save()
   }
 
-  /** Persists the set of nodes that may own sessions (`AwaitedOwners`). Call after it has changed. */
+  /** Persists `owners`, the nodes that may own sessions. Call after they have changed. */
   noteOwners(): void {
     if (this.#current > 0) this.#save()
   }
 
   /** Nodes that may own sessions of which the current store has no record. */
   get awaited(): readonly NodeId[] {
-    return this.#context.owners.in(this.#current)
+    return this.owners.in(this.#current)
   }
 
   /** Monotonic ms at which this process last adopted a replaced store's epoch; -Infinity if it never has. */
@@ -160,9 +162,9 @@ export class ClusterEpoch {
 
   /** Loads the persisted state. Call once, before `settle`. */
   async load(): Promise<void> {
-    this.#remembered = await this.#context.memory.load()
+    this.#remembered = await this.#context.epochMemory?.load()
     this.#saved = this.#remembered
-    this.#context.owners.restore(this.#remembered?.owners ?? [])
+    this.owners.restore(this.#remembered?.owners ?? [])
     this.#claimed = this.#remembered?.claimedEpoch ?? this.#remembered?.epoch ?? 0
     this.#lastClaim = this.#remembered?.lastClaim
     this.#diskMark = this.#remembered?.title
@@ -320,14 +322,14 @@ export class ClusterEpoch {
       revision: this.#context.revision(),
       ...(this.#lastClaim && { lastClaim: this.#lastClaim }),
       claimedEpoch: this.#claimed,
-      owners: this.#context.owners.claims(),
+      owners: this.owners.claims(),
       ...(this.#diskMark && { title: this.#diskMark }),
       ...(this.#resizeNumber > 0 && { resizeNumber: this.#resizeNumber }),
     }
     const saved = this.#saved
     if (saved !== undefined && mark.revision <= saved.revision && contentOf(mark) === contentOf(saved)) return
     this.#saved = mark
-    this.#context.memory.save(mark)
+    this.#context.epochMemory?.save(mark)
   }
 }
 

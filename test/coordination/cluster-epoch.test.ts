@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { coordinationKeys } from '../../coordination/records/keys.ts'
-import { AwaitedOwners } from '../../coordination/members/awaited-owners.ts'
 import { ClusterEpoch } from '../../coordination/store/cluster-epoch.ts'
 import type { CoordinationEntry, CoordinationStore } from '../../core/ports/coordination-store.ts'
 import type { FencingToken } from '../../core/ids.ts'
@@ -38,14 +37,12 @@ describe('ClusterEpoch', () => {
         return { close() {} }
       },
     }
-    const memory = { load: () => Promise.resolve(undefined), save() {} }
-    const context = { store, clock, logger: new RecordingLogger(), memory, revision: () => 0 }
+    const context = { store, clock, logger: new RecordingLogger(), revision: () => 0 }
     const keys = coordinationKeys('test')
     const epoch = new ClusterEpoch({
       ...context,
       keys,
       nodeId: 'a',
-      owners: new AwaitedOwners('a'),
       onReplaced() {},
       onClaimed() {},
     })
