@@ -302,20 +302,21 @@ export class Coordinator {
     isDamaged: (replica: HostedReplica) => Promise<boolean> = () => Promise.resolve(false),
   ): void {
     const { leaseTtlMs, failoverAfterMs = leaseTtlMs } = this.#options
-    const checks = {
-      isMember: (id: NodeId): boolean => this.#membership.list().some(({ nodeId }) => nodeId === id),
-      isReplaced: (failed: NodeId): boolean =>
+    this.replication.startFailover({
+      held,
+      onPromoted,
+      isMember: id => this.#membership.list().some(({ nodeId }) => nodeId === id),
+      isReplaced: failed =>
         this.members.some(member => member.standIn === undefined && isNameOf(configuredIdOf(member), failed)),
       mayTakeFrom: this.peerLeases.mayTakeFrom,
-      isActive: (): boolean => this.presence.isActive(),
-      ownIncarnation: (): Incarnation => this.incarnation,
+      isActive: () => this.presence.isActive(),
+      ownIncarnation: () => this.incarnation,
       pausedWithin: this.presence.pausedWithin,
       isOwnerRunning,
       isDamaged,
       failoverAfterMs,
       returnGraceMs: Math.max(leaseTtlMs, failoverAfterMs),
-    }
-    this.replication.startFailover(checks, held, onPromoted)
+    })
   }
 
   /** Publishes this node's load to the other members: at most every 15 s, and only after a significant change. */

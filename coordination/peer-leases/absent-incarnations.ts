@@ -6,7 +6,6 @@
  * incarnation is proven dead, or was just seen unregistered and cannot be running on peer leases: it has no witnesses, a witness now
  * refuses it, or a witness is dead and the longest peer lease it can have granted has expired.
  */
-import type { NodeId } from '../../core/ids.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import { incarnationName, type PeerLeaseGrantor } from './peer-lease-grantor.ts'
 import { decodeWitnesses } from './witness-list.ts'
@@ -21,8 +20,8 @@ interface AbsentIncarnationsContext extends Pick<CoordinationContext, 'store' | 
   isProvenDead(absent: IncarnationRef): boolean
   /** True if a later incarnation of that node is a member. */
   isSuperseded(absent: IncarnationRef): boolean
-  /** Asks `nodeId` to refuse peer leases to `absent`. `witness` is the current or an earlier incarnation of `nodeId`. */
-  send(nodeId: NodeId, witness: IncarnationRef, absent: IncarnationRef, revision: number): void
+  /** Asks the node of `witness`, which is its current or an earlier incarnation, to refuse peer leases to `absent`. */
+  send(witness: IncarnationRef, absent: IncarnationRef, revision: number): void
 }
 
 interface Observation {
@@ -113,7 +112,7 @@ export class AbsentIncarnations {
     const ttlMs = mayTake && isSuperseded ? SUPERSEDED_TTL_MS : OBSERVATION_TTL_MS
     this.#remember(key, { untilMs: seenMs + ttlMs, revision, mayTake })
     if (mayTake || witnesses === undefined) return
-    for (const witness of witnesses) this.#context.send(witness.nodeId, witness, absent, revision)
+    for (const witness of witnesses) this.#context.send(witness, absent, revision)
   }
 
   #remember(key: string, observation: Observation): void {

@@ -101,8 +101,8 @@ export class PeerLeases {
         context.registration.isProvenDead(holder) || context.isOver(holder.nodeId, holder.incarnation),
       isSuperseded: ({ nodeId, incarnation }) =>
         this.#members.some(member => member.nodeId === nodeId && member.incarnation > incarnation),
-      send: (nodeId, witness, holder, revision) =>
-        channel.send(nodeId, {
+      send: (witness, holder, revision) =>
+        channel.send(witness.nodeId, {
           type: 'promise-refuse',
           witness: witness.incarnation,
           nodeId: holder.nodeId,

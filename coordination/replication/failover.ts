@@ -38,6 +38,9 @@ export interface FailoverContext extends CoordinationContext {
   /** How long this node was paused during the last `periodMs`. */
   pausedWithin(periodMs: number): number
   ownIncarnation(): Incarnation
+  held(): readonly HostedReplica[]
+  /** Called for a newly or previously promoted replica; `held` must then no longer return it. */
+  onPromoted(replica: HostedReplica): void
   isOwnerRunning: PromotedReplicas['isOwnerRunning']
   isDamaged(replica: HostedReplica): Promise<boolean>
 }
@@ -55,8 +58,6 @@ const OUTDATED_REPLICA_GRACE_MS = 600_000
 
 export class Failover {
   readonly #context: FailoverContext
-  readonly #held: () => readonly HostedReplica[]
-  readonly #onPromoted: (replica: HostedReplica) => void
   readonly #checking = new Set<NodeId>()
   /** Per non-member: the revision of its incarnation key, and when that was seen to change. */
   readonly #incarnations = new Map<NodeId, { readonly revision: number; readonly begunMs: number }>()
@@ -66,15 +67,8 @@ export class Failover {
   readonly #deferredMs = new Map<NodeId, number>()
   #checkTimer: Timer | undefined
 
-  /** `onPromoted` is called for a newly or previously promoted replica; `held` must then no longer return it. */
-  constructor(
-    context: FailoverContext,
-    held: () => readonly HostedReplica[],
-    onPromoted: (replica: HostedReplica) => void,
-  ) {
+  constructor(context: FailoverContext) {
     this.#context = context
-    this.#held = held
-    this.#onPromoted = onPromoted
   }
 
   /** Call once this node is a member. */
@@ -86,7 +80,7 @@ export class Failover {
     const { clock, isMember } = this.#context
     this.#checkTimer?.cancel()
     this.#checkTimer = clock.repeat(intervalMs, () => {
-      const held = this.#held()
+      const held = this.#context.held()
       for (const replica of held) {
         const { nodeId, heardMs = startedMs } = replica
         if (!isMember(nodeId) && !this.#checking.has(nodeId))
@@ -114,7 +108,7 @@ export class Failover {
   async #check(replica: HostedReplica, silentMs: number): Promise<void> {
     this.#checking.add(replica.nodeId)
     try {
-      if (await this.#tryPromote(replica, silentMs)) this.#onPromoted(replica)
+      if (await this.#tryPromote(replica, silentMs)) this.#context.onPromoted(replica)
     } catch (error) {
       this.#context.logger.debug('failover check failed; retrying', {
         event: 'failover.check-failed',

@@ -7,6 +7,8 @@ import { isNameOf } from './node-name.ts'
 
 interface ReplicaRecordWatcherContext extends Pick<CoordinationContext, 'store' | 'keys' | 'nodeId'> {
   readonly epoch: Pick<ClusterEpoch, 'current' | 'saveDiskMark'>
+  /** Id of this node's data directory. */
+  readonly disk: string | undefined
 }
 
 /** A pending failover postpones delayed wills and the expiry of persistent sessions by up to this time, or `leaseTtlMs` if longer. */
@@ -15,14 +17,11 @@ export const FAILOVER_GRACE_MS = 60_000
 /** Read-only view of all nodes' replica records. Also persists the epoch and generation that last listed this disk. */
 export class ReplicaRecordWatcher {
   readonly #context: ReplicaRecordWatcherContext
-  readonly #disk: string | undefined
   #records = new Map<NodeId, ReplicaRecord | undefined>()
   #watch: CoordinationWatch | undefined
 
-  /** `disk` is the id of this node's data directory. */
-  constructor(context: ReplicaRecordWatcherContext, disk: string | undefined) {
+  constructor(context: ReplicaRecordWatcherContext) {
     this.#context = context
-    this.#disk = disk
   }
 
   /** Resolves once the records are loaded. */
@@ -62,11 +61,11 @@ export class ReplicaRecordWatcher {
 
   /** Returns this node's earlier ids whose records still list this disk, as they do in a store restored from before their failover. */
   formerIds(): NodeId[] {
-    const { nodeId } = this.#context
+    const { nodeId, disk } = this.#context
     const configuredId = nodeId.replace(/\.\d+$/, '')
     return [...this.#records]
       .filter(([id]) => id !== nodeId && isNameOf(configuredId, id))
-      .filter(([, record]) => this.#disk !== undefined && record?.disks.includes(this.#disk) === true)
+      .filter(([, record]) => disk !== undefined && record?.disks.includes(disk) === true)
       .map(([id]) => id)
   }
 
@@ -80,9 +79,9 @@ export class ReplicaRecordWatcher {
   }
 
   #noteOwn(): void {
-    const { nodeId, epoch } = this.#context
+    const { nodeId, epoch, disk } = this.#context
     const own = this.#records.get(nodeId)
-    if (this.#disk !== undefined && own?.disks.includes(this.#disk) === true) epoch.saveDiskMark(own)
+    if (disk !== undefined && own?.disks.includes(disk) === true) epoch.saveDiskMark(own)
   }
 
   close(): void {

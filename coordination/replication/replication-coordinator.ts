@@ -1,7 +1,6 @@
 /** Replication state in the coordination store: the authoritative disk, the in-sync replicas, and failover. */
 import type { CoordinationWatch } from '../../core/ports/coordination-store.ts'
 import type { EpochMemory } from '../../core/ports/storage/epoch-memory.ts'
-import type { HostedReplica } from '../../core/ports/replication/store-replication.ts'
 import type { StorePosition } from '../../core/store-position.ts'
 import { encodeRecord } from '../records/json-record.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'
@@ -22,9 +21,6 @@ interface ReplicationContext extends CoordinationContext {
   readonly epochMemory?: EpochMemory
 }
 
-/** Liveness checks and timeouts for failover. */
-type FailoverChecks = Omit<FailoverContext, keyof ReplicationContext>
-
 /** How long a starting node retries an unresponsive coordination store. */
 const READ_TIMEOUT_MS = 10_000
 
@@ -43,7 +39,7 @@ export class ReplicationCoordinator {
     this.#context = context
     // Drop the suffix that identifies the directory's location: a moved directory still counts as the same disk.
     this.#disk = context.dataDirId?.split('.')[0]
-    this.records = new ReplicaRecordWatcher(context, this.#disk)
+    this.records = new ReplicaRecordWatcher({ ...context, disk: this.#disk })
     this.diskAuthority = new DiskAuthority({ ...context, disk: this.#disk })
   }
 
@@ -80,15 +76,11 @@ export class ReplicationCoordinator {
   }
 
   /** Starts failover monitoring; see `Failover`. */
-  startFailover(
-    checks: FailoverChecks,
-    held: () => readonly HostedReplica[],
-    onPromoted: (replica: HostedReplica) => void,
-  ): void {
-    const isActive = (): boolean => !this.isPromotionPaused && checks.isActive()
-    this.#failover = new Failover({ ...this.#context, ...checks, isActive }, held, onPromoted)
+  startFailover(failover: Omit<FailoverContext, keyof ReplicationContext>): void {
+    const isActive = (): boolean => !this.isPromotionPaused && failover.isActive()
+    this.#failover = new Failover({ ...this.#context, ...failover, isActive })
     this.#failover.start()
-    this.#positionQueries = reportPositions(this.#context, held)
+    this.#positionQueries = reportPositions(this.#context, failover.held)
   }
 
   /** Called when this node has claimed all its sessions in the current store epoch: at startup, and after the store was replaced. */
