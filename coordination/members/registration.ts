@@ -203,23 +203,12 @@ export class Registration {
    * messages. If the write fails, the normal delay applies.
    */
   noteMoved(): Promise<void> {
-    return this.#noteEnd({ overUpTo: this.#overUpTo, hasMoved: true })
+    return this.#noteEnd({ hasMoved: true })
   }
 
-  async #noteEnd(
-    how: Pick<IncarnationRecord, 'overUpTo' | 'isRetired' | 'endedAtMs' | 'hasMoved'>,
-    ...others: CoordinationOperation[]
-  ): Promise<void> {
+  async #noteEnd(how: Partial<IncarnationRecord>, ...others: CoordinationOperation[]): Promise<void> {
     const { store, keys, nodeId, random } = this.#context
-    const sameDirSince = this.#sameDirSince > 0 ? this.#sameDirSince : undefined
-    const incarnation = this.#incarnation
-    const value = encodeIncarnation({
-      nonce: newNonce(random),
-      ...this.#ownFields,
-      sameDirSince,
-      incarnation,
-      ...how,
-    })
+    const value = encodeIncarnation({ nonce: newNonce(random), ...this.#currentFields, ...how })
     const put = { type: 'put', key: keys.incarnation(nodeId), value } as const
     await store.transact({ compare: this.registered(), success: [...others, put], failure: [] })
   }
@@ -292,6 +281,12 @@ export class Registration {
     }
   }
 
+  /** The fields with which an allocated incarnation rewrites its record. */
+  get #currentFields(): Omit<IncarnationRecord, 'nonce'> {
+    const sameDirSince = this.#sameDirSince > 0 ? this.#sameDirSince : undefined
+    return { incarnation: this.#incarnation, ...this.#ownFields, sameDirSince, overUpTo: this.#overUpTo }
+  }
+
   /**
    * Decides whether a node that holds no data starts as a pending member. It does not if it has been a member on this data directory and
    * is expected back, because it may have a replica and wills; nor if there is no member to reach.
@@ -355,9 +350,7 @@ export class Registration {
         throw await this.#taken(last !== undefined && last.overUpTo >= last.incarnation)
     }
     const nonce = newNonce(random)
-    const sameDirSince = this.#sameDirSince > 0 ? this.#sameDirSince : undefined
-    const overUpTo = this.#overUpTo
-    const value = encodeIncarnation({ nonce, incarnation, ...this.#ownFields, sameDirSince, overUpTo })
+    const value = encodeIncarnation({ nonce, ...this.#currentFields })
     this.#claimRevision = await this.#putIncarnation(keys.incarnation(nodeId), found, value, nonce)
   }
 

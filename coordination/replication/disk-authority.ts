@@ -63,34 +63,27 @@ export class DiskAuthority {
     const { entry } = await store.get(key)
     const record = entry && decodeReplicaRecord(entry)
     const compare = [isAtRevision(key, entry?.modRevision ?? 0)]
+    const replaceWith = (next: Omit<ReplicaRecord, 'nonce'>): StartWrites => {
+      const value = encodeReplicaRecord({ ...next, nonce: newNonce(random) })
+      return { compare, operations: [{ type: 'put', key, value }] }
+    }
     const isKnown = record === undefined ? !isRenamed : record.disks.includes(disk ?? '')
     if (disk === undefined) return { compare, operations: [] }
     if (isKnown) {
       if (record === undefined || !(await this.#isOutdated(record))) return { compare, operations: [] }
-      const value = encodeReplicaRecord({ ...record, nonce: newNonce(random), copies: [] })
-      return { compare, operations: [{ type: 'put', key, value }] }
+      return replaceWith({ ...record, copies: [] })
     }
     const diskMark = await this.#newerDiskMark(record)
-    if (diskMark !== undefined) {
-      const generation = diskMark.generation + 1
-      const next = { nonce: newNonce(random), epoch, generation, disks: [disk], copies: [] }
-      return { compare, operations: [{ type: 'put', key, value: encodeReplicaRecord(next) }] }
-    }
+    if (diskMark !== undefined)
+      return replaceWith({ epoch, generation: diskMark.generation + 1, disks: [disk], copies: [] })
     // A failover happened after `isDiskStale` was called.
     if (this.#isElsewhere(record) && !this.#isCleared) throw elsewhere(nodeId, record?.standIn)
     const { generation = 1, disks = [], standIn, copies = [] } = record ?? {}
     const [other = standIn] = copies.map(replica => replica.nodeId)
-    if (other !== undefined && (await this.#lastIncarnation())?.isRetired !== true)
-      throw elsewhere(nodeId, other)
-    const next = {
-      nonce: newNonce(random),
-      epoch,
-      copies: [],
-      ...(other === undefined
-        ? { generation, disks: withDisk(disks, disk) }
-        : { generation: generation + 1, disks: [disk] }),
-    }
-    return { compare, operations: [{ type: 'put', key, value: encodeReplicaRecord(next) }] }
+    if (other === undefined)
+      return replaceWith({ epoch, generation, disks: withDisk(disks, disk), copies: [] })
+    if ((await this.#lastIncarnation())?.isRetired !== true) throw elsewhere(nodeId, other)
+    return replaceWith({ epoch, generation: generation + 1, disks: [disk], copies: [] })
   }
 
   /**
