@@ -35,15 +35,13 @@ const WAIT_MS = 10_000
  */
 export async function reclaim(
   context: ReclaimContext,
-  sessions: Iterable<readonly [ClientId, OwnedRecord]>,
+  sessions: readonly (readonly [ClientId, OwnedRecord])[],
 ): Promise<ClientId[]> {
   const lost: ClientId[] = []
-  const next = sessions[Symbol.iterator]()
+  const remaining = sessions.values()
   const work = async (): Promise<void> => {
-    for (let item = next.next(); item.done !== true; item = next.next()) {
-      const [clientId, owned] = item.value
+    for (const [clientId, owned] of remaining)
       if (!(await reclaimOne(context, clientId, owned))) lost.push(clientId)
-    }
   }
   await Promise.all(Array.from({ length: CONCURRENCY }, work))
   return lost

@@ -35,9 +35,8 @@ export class LoadReport {
 
   #report(): void {
     this.#timer = undefined
-    const { connections, sessions, subscriptions } = this.#latest ?? {}
-    if (connections === undefined || sessions === undefined || subscriptions === undefined) return
-    const load = { connections, sessions, subscriptions }
+    const load = this.#latest
+    if (load === undefined) return
     if (this.#written !== undefined && !isSignificantChange(this.#written, load)) return
     this.#written = load
     this.#write({ load })

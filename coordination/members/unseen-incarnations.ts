@@ -77,7 +77,8 @@ export class UnseenIncarnations {
 
   onMembersChanged(): void {
     const before = this.#members
-    this.#members = new Set(this.#others().map(incarnationName))
+    const others = this.#context.membership.list().filter(({ nodeId }) => nodeId !== this.#context.nodeId)
+    this.#members = new Set(others.map(incarnationName))
     for (const key of this.#members) this.#over.delete(key)
     const gone = [...before].filter(key => !this.#members.has(key))
     const unseen = [...this.#incarnations].filter(key => !this.#members.has(key))
@@ -88,10 +89,6 @@ export class UnseenIncarnations {
   stop(): void {
     this.#isStopped = true
     this.#timer?.cancel()
-  }
-
-  #others(): readonly IncarnationRef[] {
-    return this.#context.membership.list().filter(({ nodeId }) => nodeId !== this.#context.nodeId)
   }
 
   #pollSoon(): void {

@@ -308,7 +308,8 @@ export class ModeFollower {
       const next = withoutComparison(this.record, this.#context.clock.wallNow())
       if (next !== undefined) return () => this.#replace(next)
     }
-    return this.#isAckDue() ? () => this.#acknowledge() : undefined
+    const ack = this.#ownAck()
+    return ack !== undefined && this.#isNews(ack) ? () => this.#acknowledge(ack) : undefined
   }
 
   /** Never rejects. */
@@ -340,9 +341,7 @@ export class ModeFollower {
     return outcome.outcome === 'done'
   }
 
-  #isAckDue(): boolean {
-    const ack = this.#ackDue()
-    if (ack === undefined) return false
+  #isNews(ack: ModeAck): boolean {
     const { nodeId, incarnation } = this.#context
     const held = this.#acks.get(incarnationName(nodeId, incarnation()))
     return (
@@ -352,7 +351,7 @@ export class ModeFollower {
     )
   }
 
-  #ackDue(): ModeAck | undefined {
+  #ownAck(): ModeAck | undefined {
     const { isDone, compared } = this.#progress
     const record = this.record
     const fault =
@@ -361,11 +360,10 @@ export class ModeFollower {
     return { epoch: record.epoch, compared, fault }
   }
 
-  async #acknowledge(): Promise<boolean> {
+  async #acknowledge(ack: ModeAck): Promise<boolean> {
     const { store, keys, nodeId, incarnation, leaseId: lease } = this.#context
-    const ack = this.#ackDue()
     const leaseId = lease()
-    if (ack === undefined || leaseId === undefined) return false
+    if (leaseId === undefined) return false
     const outcome = await store.transact({
       compare: [isPresent(keys.member(nodeId, incarnation()))],
       success: [{ type: 'put', key: keys.modeAck(nodeId, incarnation()), value: encodeAck(ack), leaseId }],
