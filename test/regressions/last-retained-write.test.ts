@@ -20,11 +20,11 @@ describe('A subscriber’s last retained write after a long outage', () => {
     writer = await world.connect('writer', 'node-1')
   }
 
-  /** Blocks or unblocks the links between the workers of node-0 and all others. */
-  function setLinks(change: 'block' | 'unblock'): void {
+  /** Blocks or unblocks the links between the workers of a node and all others. */
+  function setLinks(change: 'block' | 'unblock', cutOff = 'node-0'): void {
     const ids = world.nodes.flatMap(({ nodeId }) => [nodeId, `${nodeId}.w1`])
-    for (const inside of ['node-0', 'node-0.w1'])
-      for (const outside of ids.filter(id => !id.startsWith('node-0'))) {
+    for (const inside of [cutOff, `${cutOff}.w1`])
+      for (const outside of ids.filter(id => !id.startsWith(cutOff))) {
         world.conditions[change](inside, outside)
         world.conditions[change](outside, inside)
       }
@@ -151,6 +151,44 @@ describe('A subscriber’s last retained write after a long outage', () => {
     setLinks('unblock')
     await world.clock.advance(40_000)
     assert.deepEqual(received(), ['writer-1', ''])
+  })
+
+  for (const isDeleted of [true, false])
+    it(`is the stored one if a reader sends its source a ${isDeleted ? 'deleted' : 'current'} message from a time that no node covers`, async () => {
+      await start(true)
+      const newcomer = await world.connect('newcomer', 'node-0.w1')
+      for (const nodeId of ['node-0', 'node-1']) setLinks('block', nodeId)
+      await world.clock.advance(20_000)
+      writer.publish('light', 1, { retain: true })
+      if (isDeleted) writer.publish('light', 0, { retain: true, isEmpty: true })
+      await world.clock.advance(FORGET_MS)
+      for (const nodeId of ['node-0', 'node-1']) setLinks('unblock', nodeId)
+      for (let step = 0; step < 400 && received().length === 0; step++) await world.clock.advance(100)
+      // Before a read, the reader sends its source the messages that it has delivered.
+      newcomer.subscribe({ filter: 'light', qos: 1, barrier: 'all' })
+      await world.clock.advance(40_000)
+      for (const nodeId of ['node-0', 'node-1', 'node-2'])
+        assert.equal(
+          brokerOf(world.node(nodeId)).mqtt.retained.match('light').length,
+          isDeleted ? 0 : 1,
+          nodeId,
+        )
+      assert.deepEqual(received(), isDeleted ? ['writer-1', ''] : ['writer-1'])
+    })
+
+  it('is a deleted message that has returned after its tombstone', async () => {
+    await start()
+    await world.subscribe('local', 'node-1', 'light')
+    setLinks('block', 'node-1')
+    await world.clock.advance(20_000)
+    writer.publish('light', 1, { retain: true })
+    writer.publish('light', 0, { retain: true, isEmpty: true })
+    await world.clock.advance(FORGET_MS)
+    setLinks('unblock', 'node-1')
+    await world.clock.advance(40_000)
+    assert.notEqual(brokerOf(world.node('node-1')).mqtt.retained.get('light'), undefined)
+    assert.deepEqual(world.receivedBy('local'), ['writer-1', '', 'writer-1'])
+    assert.deepEqual(received(), ['writer-1'])
   })
 
   it('is the stored one after a publisher has retransmitted an older QoS 2 write to a restarted worker without an index', async () => {

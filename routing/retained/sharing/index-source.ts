@@ -166,6 +166,8 @@ export class IndexSource {
     this.#awaited.add(entry)
     this.#context.barrier.after([entry], () => {
       this.#awaited.delete(entry)
+      // The reader may have got the message from an outbox. One that it has published comes again with its handover.
+      if (this.#context.replica.ignoreIfStale(entry)) return
       if (this.#store(entry, coverage) !== storeOutcome.superseded || isTombstone(entry)) return
       // A deletion that replaced no message here was not reported, but the reader's subscribers now have one.
       const current = this.#context.replica.entryOf(entry.topic)

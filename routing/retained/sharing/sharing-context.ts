@@ -23,6 +23,7 @@ interface OwnMessages extends RetainedReplica, RetainedUsage {
   entries(): Iterator<RetainedEntry | undefined>
   isCurrent(entry: RetainedEntry): boolean
   applyForwarded(entry: RetainedEntry, links: Pick<RetainedSync, 'hasHad'>): boolean
+  ignoreIfStale(entry: RetainedEntry): boolean
   complete(topic: string, done: (whole: Publication | undefined) => void, isBulk: boolean): void
 }
 

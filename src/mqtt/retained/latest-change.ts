@@ -30,6 +30,11 @@ export class LatestChange {
     return stamp !== undefined && stamp === this.#stamp
   }
 
+  /** True if the write is the last change, and its topic had no message. */
+  hasAdded(write: Publication): boolean {
+    return this.is(write) && this.#replaced === undefined
+  }
+
   /**
    * Returns the message that the write has replaced, if the write is the last change. If this node lacks that message's payload, returns a
    * copy of the write instead, so that a replay does not omit the topic.

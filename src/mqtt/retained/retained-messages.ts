@@ -57,6 +57,10 @@ import {
 } from './retained-entries.ts'
 import { restamp } from './restamp.ts'
 
+interface Links {
+  hasHad(stamp: RetainedStamp): boolean
+}
+
 export class RetainedMessages implements RetainedReplica {
   readonly bucketCount = RETAINED_BUCKETS
   readonly coverage: CoverageTracker
@@ -214,19 +218,22 @@ export class RetainedMessages implements RetainedReplica {
     return true
   }
 
+  /** Like `apply`, for a message that a peer forwarded. A will is cached, so that `repeatsWill` recognizes it. */
+  applyForwarded(entry: RetainedEntry, links?: Links): boolean {
+    return !this.ignoreIfStale(entry, links) && this.apply(entry, isWillId(entry.id))
+  }
+
   /**
-   * Like `apply`, for a message that a peer forwarded. An outbox may deliver it after a deletion whose tombstone is gone. If this node
+   * Returns true if a forwarded message must not be stored. An outbox may deliver it after a deletion whose tombstone is gone. If this node
    * was offline when the message was published, anti-entropy decides instead, because the sender still has the message or knows better.
    * The same applies if `links` shows that this node has already had the message.
    */
-  applyForwarded(entry: RetainedEntry, links?: { hasHad(stamp: RetainedStamp): boolean }): boolean {
+  ignoreIfStale(entry: RetainedEntry, links?: Links): boolean {
     const stampMs = wallMsOf(entry.stamp.time)
     const isIgnored =
       this.mayBeDeleted(entry) && (this.coverage.wasOfflineAt(stampMs) || links?.hasHad(entry.stamp) === true)
-    // A will is cached, so that `repeatsWill` recognizes it.
-    if (!isIgnored) return this.apply(entry, isWillId(entry.id))
-    if (!isTombstone(entry)) this.onIgnored?.(entry)
-    return false
+    if (isIgnored && !isTombstone(entry)) this.onIgnored?.(entry)
+    return isIgnored
   }
 
   /** True for a write to an unknown topic if the tombstone of a later deletion may be gone. */

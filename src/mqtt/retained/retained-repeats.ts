@@ -5,7 +5,7 @@
  * That does not apply to a session that has had the write.
  */
 import { evictOldest } from '../../../core/collections/evict-oldest.ts'
-import { timeOfWallMs } from '../../../core/hybrid-clock.ts'
+import { timeOfWallMs, wallMsOf } from '../../../core/hybrid-clock.ts'
 import { subscriptionsIn } from '../../../core/merged-match.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { RetainedEntry, TopicSet } from '../../../core/ports/retained.ts'
@@ -185,14 +185,18 @@ export class RetainedRepeats implements RepeatPort {
   }
 
   /** Call for a write that was stored without being routed, with a match that its publisher's node may have known. */
-  expectForward({ topic, qos, stamp }: RetainedEntry, match: LocalMatch, publishedAtMs: number): void {
+  expectForward(write: RetainedEntry, match: LocalMatch, publishedAtMs: number): void {
+    const { topic, qos, stamp } = write
+    const { coverage, latestChange } = this.#retained
     if (qos === 0 && !match.subscriber.isConnected) return
+    // A deleted message can return once its tombstone is gone. No forward then follows the deletion that a subscriber has had.
+    const mayHaveReturned = wallMsOf(stamp.time) <= coverage.forgottenMs && latestChange.hasAdded(write)
     // The forward of a QoS 0 write is lost with its link. Any forward may have come before an older one that was not stored either.
     const last = this.#unstored.get(topic)
-    const mayBeLost = qos === 0 && (last === undefined || last.isRepeat === true)
+    const mayBeLost = (qos === 0 || mayHaveReturned) && (last === undefined || last.isRepeat === true)
     const mayBeMissed = mayBeLost || (last !== undefined && compareStamps(last.stamp, stamp) !== 0)
-    if (mayBeMissed && wasSubscribedAt(match, last?.deliveredAtMs ?? publishedAtMs))
-      this.#postpone(match.subscriber, topic)
+    const missedAtMs = last?.deliveredAtMs ?? (mayHaveReturned ? Infinity : publishedAtMs)
+    if (mayBeMissed && wasSubscribedAt(match, missedAtMs)) this.#postpone(match.subscriber, topic)
     this.#awaited.add(topic)
     this.#scheduleFlush()
   }
