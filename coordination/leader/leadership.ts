@@ -12,7 +12,7 @@ import { isAbsent, isAtRevision, isPresent, keyOf } from '../store/store-calls.t
 import type { CoordinationContext } from '../coordination-context.ts'
 
 interface LeadershipContext extends Omit<CoordinationContext, 'logger'> {
-  incarnation(): Incarnation
+  readonly incarnation: () => Incarnation
   /** The lease to campaign on; undefined while the node has none or is suspended. */
   leaseId(): string | undefined
   /** True for a member of an unsupported release. It can win an election, but would publish no wills, so it is deposed. */

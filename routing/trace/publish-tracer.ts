@@ -25,7 +25,6 @@ import { topicMatches } from '../../core/topic.ts'
 import { traceContextOf } from '../wire/forward-codec.ts'
 import { OpenSpan, type SpanStart } from './open-span.ts'
 import { decodeTrace, encodeTrace, type TraceMessage } from '../wire/trace-codec.ts'
-import type { TracePoint } from './trace-point.ts'
 import { TracedPublication } from './traced-publication.ts'
 
 /** How long to wait for remote spans after a trace reaches its time limit. */
@@ -39,7 +38,8 @@ export interface TracerComponents {
   readonly clock: Clock
   readonly random: Random
   readonly transport: Pick<PeerTransport, 'send'>
-  readonly point: Pick<TracePoint, 'tracer' | 'current'>
+  /** The node's `TracePoint`. */
+  readonly point: { tracer: PublishTracer | undefined; current: TracedPublication | undefined }
   /** Returns the cluster's members, excluding this node. */
   readonly members: () => readonly NodeId[]
   readonly exporter: SpanExporter | undefined
