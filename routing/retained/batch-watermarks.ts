@@ -43,7 +43,7 @@ export class BatchWatermarks {
   /** The linked peers that are stopping and have sent everything. */
   readonly #finished = new Set<NodeId>()
   #members: readonly Member[] = []
-  #readers: readonly Member[] = []
+  #all: readonly Member[] = []
 
   /** `repairMs` is the time allowed for the comparisons that follow the loss of a stream. */
   constructor(coverage: OwnCoverage, clock: Clock, repairMs: number) {
@@ -55,7 +55,7 @@ export class BatchWatermarks {
   /** Replaces the peers (excluding this node). Of `all`, it compares with `members`. */
   setMembers(members: readonly Member[], all: readonly Member[]): void {
     this.#members = members.filter(({ state, standIn }) => state !== 'joining' && standIn === undefined)
-    this.#readers = all.filter(({ retainedRole }) => retainedRole === 'reader')
+    this.#all = all
     this.#replaceReaders()
   }
 
@@ -71,15 +71,15 @@ export class BatchWatermarks {
     const nowMs = this.#clock.wallNow()
     // A message that was sent after the last input can have an earlier stamp, because of clock skew and time in transit.
     const heardMs = Math.floor(nowMs - silentMs) - STAMP_AHEAD_MS_MAX
-    const { watermarkMs, members } = this.#open.get(from) ?? { watermarkMs: heardMs, members: [] }
+    const { watermarkMs, members } = this.#open.get(from) ?? { watermarkMs: heardMs, members: this.#members }
     this.#open.delete(from)
     const isFinished = this.#finished.delete(from)
     this.#coverage.interruptAt(isFinished ? nowMs : Math.max(watermarkMs, heardMs) - 1)
     const all = [...members, ...this.#members]
     const sender = all.find(member => member.incarnation === incarnation)
-    const isElsewhere = (member: Member): boolean =>
-      machineOf(member) !== machineOf(sender ?? { nodeId: from })
-    // A batched message has its second copy on the sender's machine only if there is no other (see `backupCandidates`).
+    const machine = machineOf(sender ?? this.#all.find(({ nodeId }) => nodeId === from) ?? { nodeId: from })
+    const isElsewhere = (member: Member): boolean => machineOf(member) !== machine
+    // A message has its second copy on the sender's machine only if there is no other (see `backupCandidates`).
     const isBackupElsewhere = members.some(member => isElsewhere(member) && member.health === undefined)
     const backups = all.filter(
       member => member.nodeId !== from && (!isBackupElsewhere || isElsewhere(member)),
@@ -104,7 +104,7 @@ export class BatchWatermarks {
   /** A worker that has become a reader compares no more. Its first worker has its messages by now, but may have lacked them earlier. */
   #replaceReaders(): void {
     const isReader = (member: Member): boolean =>
-      this.#readers.some(({ incarnation }) => incarnation === member.incarnation)
+      this.#all.find(({ incarnation }) => incarnation === member.incarnation)?.retainedRole === 'reader'
     for (const stream of this.#lost) {
       const machines = stream.uncompared.filter(isReader).map(machineOf)
       if (machines.length === 0) continue

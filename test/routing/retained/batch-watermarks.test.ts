@@ -15,7 +15,7 @@ describe('the coverage after the loss of a stream of batches', () => {
 
   const isComplete = (): boolean => limitMs === Infinity
 
-  function openStream(...members: Member[]): void {
+  function link(...members: Member[]): void {
     nowMs = 1000
     const coverage = {
       limitTo: (untilMs: number) => void (limitMs = untilMs),
@@ -23,6 +23,10 @@ describe('the coverage after the loss of a stream of batches', () => {
     } as OwnCoverage
     watermarks = new BatchWatermarks(coverage, { now: () => nowMs, wallNow: () => nowMs } as Clock, 15_000)
     watermarks.setMembers(members, members)
+  }
+
+  function openStream(...members: Member[]): void {
+    link(...members)
     watermarks.received(a.nodeId, nowMs, false, false)
   }
 
@@ -52,6 +56,34 @@ describe('the coverage after the loss of a stream of batches', () => {
     watermarks.compared(a1, nowMs)
     assert(isComplete())
   })
+
+  it('does not wait for the sender’s machine after the loss of a link without a stream', () => {
+    link(a, a1, b)
+    loseStream()
+    assert(!isComplete())
+    watermarks.compared(b, nowMs)
+    assert(isComplete())
+  })
+
+  it('waits for the only other worker after the loss of a link without a stream', () => {
+    link(a, a1)
+    loseStream()
+    assert(!isComplete())
+    watermarks.compared(a1, nowMs)
+    assert(isComplete())
+  })
+
+  for (const [what, hasStream] of Object.entries({ stream: true, link: false })) {
+    it(`does not wait for the first worker of a reader whose ${what} is lost`, () => {
+      link()
+      watermarks.setMembers([a, b], [a, { ...a1, retainedRole: 'reader' }, b])
+      if (hasStream) watermarks.received(a1.nodeId, nowMs, false, false)
+      watermarks.linkDown(a1, 0)
+      assert(!isComplete())
+      watermarks.compared(b, nowMs + 2000)
+      assert(isComplete())
+    })
+  }
 
   it('does not wait for a worker that has become a reader since the last batch', () => {
     openStream(a, b, b1)
