@@ -59,7 +59,7 @@ export class PeerCoverage {
     return this.#missedDeletions().there.mayInclude(wallMsOf(time))
   }
 
-  /** Called for a message from another peer. The running pass may already have compared its bucket. */
+  /** Called for a message from another peer or a reader. The running pass may already have compared its bucket. */
   storedFromElsewhere(stamp: RetainedStamp): void {
     if (this.isDeletedIfPeerLacks(stamp)) this.#pending = undefined
   }

@@ -409,10 +409,14 @@ export class RetainedSync {
       if (mayBeDeleted && this.#replica.entryOf(entry.topic) === undefined) continue
       if (!this.#replica.applyUnrouted(entry)) continue
       this.stats.repaired++
-      for (const other of this.#peers.values())
-        if (other !== peer) other.coverage.storedFromElsewhere(entry.stamp)
+      this.stored(entry.stamp, peer)
     }
     return entries
+  }
+
+  /** Call after storing a message that can be old. It is from a reader, unless `sender` is given. */
+  stored(stamp: RetainedStamp, sender?: SyncPeer): void {
+    for (const peer of this.#peers.values()) if (peer !== sender) peer.coverage.storedFromElsewhere(stamp)
   }
 
   /** Handles MARK, which ends a pass. The requester sends `areYouDone`, and the peer responds with `done` after its queued entries. */

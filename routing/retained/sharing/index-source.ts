@@ -177,11 +177,11 @@ export class IndexSource {
   }
 
   #store(entry: RetainedEntry, { periods, forgottenMs }: RetainedCoverage): number {
-    const { replica } = this.#context
+    const { replica, sync } = this.#context
     const stampMs = wallMsOf(entry.stamp.time)
     const isDeletedIfUnknown = stampMs <= forgottenMs && (isTombstone(entry) || covers(periods, stampMs))
     if (isDeletedIfUnknown && replica.entryOf(entry.topic) === undefined) return storeOutcome.superseded
-    replica.applyUnrouted(entry, true)
+    if (replica.applyUnrouted(entry, true)) sync.stored(entry.stamp)
     const current = replica.entryOf(entry.topic)
     const difference = current === undefined ? -1 : compareStamps(current.stamp, entry.stamp)
     if (difference === 0) return storeOutcome.stored

@@ -22,7 +22,6 @@ import { isTombstone } from '../../../core/retained/retained-entry.ts'
 import type { SharingFrame } from '../../wire/retained-frame-codec.ts'
 import type { BatchSender } from '../batch-sender.ts'
 import { RetainedLinks } from '../retained-links.ts'
-import type { RetainedSync } from '../retained-sync.ts'
 import { ClockSteps } from './clock-steps.ts'
 import { complete } from './entry-payloads.ts'
 import { ForwardBarrier, type BarrierComponents } from './forward-barrier.ts'
@@ -37,10 +36,6 @@ import { QUERY_CURSOR, TopicQueries } from './topic-queries.ts'
 export interface SharingComponents
   extends Omit<SharingContext, 'links' | 'barrier' | 'role'>, BarrierComponents {
   readonly batches: Pick<BatchSender, 'distribute' | 'flushMatching'>
-  readonly sync: Pick<
-    RetainedSync,
-    'setMembers' | 'hasHad' | 'agreedUntilMs' | 'allAgreedUntilMs' | 'isSynchronized' | 'clockComplaints'
-  >
   /** Publishes the role in the member record. */
   readonly announce: (role: RetainedRole | undefined) => void
 }

@@ -30,6 +30,7 @@ interface OwnMessages extends RetainedReplica, RetainedUsage {
 export interface SharingContext extends EntrySource, ClockAndLogger {
   readonly replica: OwnMessages
   readonly placement: Pick<RetainedPlacement, 'isLarge' | 'fetch'>
+  readonly sync: RetainedSync
   readonly transport: PeerTransport
   readonly links: RetainedLinks
   readonly barrier: ForwardBarrier
