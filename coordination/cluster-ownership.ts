@@ -98,6 +98,7 @@ export class ClusterOwnership implements SessionOwnership {
       isAwaitingOwners: () => awaitedOwners().length > 0,
       isLinked: node => transport.isUp(node),
       isStaged: clientId => transfer.claimant.isStaged(clientId),
+      isLeaving: (clientId, token) => sessions.departures.isLeaving(clientId, token),
       ask: (...request) => handoff.ask(...request),
     }))
     transport.addPeerListener({ onPeerUp: () => claims.reviewWaits(), onPeerDown: () => undefined })

@@ -56,6 +56,7 @@ export async function standaloneClaims(components: StandaloneClaimsComponents): 
     mayTakeFrom: () => true,
     isNearlyFull: () => false,
     isStaged: () => false,
+    isLeaving: () => false,
     ask: () => Promise.resolve('unreachable'),
   })
   claims.start(incarnation, 1)

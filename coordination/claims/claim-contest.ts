@@ -57,6 +57,8 @@ export interface ContestContext extends Pick<CoordinationContext, 'clock' | 'ran
   isNearlyFull(): boolean
   /** True if the session's complete state has arrived from its owner and is stored here, but not yet activated. */
   isStaged(clientId: ClientId): boolean
+  /** True if the session is frozen under `token`. */
+  isLeaving(clientId: ClientId, token: FencingToken): boolean
   /** Asks a live owner to consent to the takeover. */
   readonly ask: TransferClaimant['ask']
 }
@@ -404,7 +406,10 @@ export class ClaimContest {
       return { resumableToken: undefined, isTransferred, consentedAt: this.#observation.modRevision }
     }
     if (owner === undefined || kind !== 'own') return NO_GAIN
-    return this.unsettled.get(owner.nonce) ?? { resumableToken: owner.token, isTransferred: false }
+    const own = { resumableToken: owner.token, isTransferred: false }
+    const earlier = this.unsettled.get(owner.nonce) ?? own
+    // A freeze adopts the record's token, so the session no longer has the one that an unsettled swap replaced.
+    return this.#context.isLeaving(this.#request.clientId, owner.token) ? { ...earlier, ...own } : earlier
   }
 
   /**

@@ -46,7 +46,13 @@ interface ClaimsContext
     PolicyContext,
     Pick<
       ContestContext,
-      'ask' | 'isStaged' | 'mayTakeFrom' | 'isNearlyFull' | 'isAwaitingOwners' | 'failureStatusOf'
+      | 'ask'
+      | 'isStaged'
+      | 'isLeaving'
+      | 'mayTakeFrom'
+      | 'isNearlyFull'
+      | 'isAwaitingOwners'
+      | 'failureStatusOf'
     > {
   readonly owned: OwnedSessions
   readonly held: SessionHolder

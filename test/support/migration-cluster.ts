@@ -233,6 +233,7 @@ export class MigrationNode {
       mayTakeFrom: () => true,
       isNearlyFull: () => false,
       isStaged: clientId => this.transfer.claimant.isStaged(clientId),
+      isLeaving: (clientId, token) => this.broker.sessions.departures.isLeaving(clientId, token),
       ask: (owner, request, token, withinMs) => this.handoff.ask(owner, request, token, withinMs),
     })
     this.claims.start(incarnation, 1)

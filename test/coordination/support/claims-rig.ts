@@ -92,6 +92,7 @@ export class Claimant {
       mayTakeFrom: () => this.mayTakeNow?.() ?? this.mayTake,
       isNearlyFull: () => this.isNearlyFull,
       isStaged: clientId => !this.stateless.has(clientId),
+      isLeaving: () => false,
       isLinked: () => this.isLinked,
       ask: () => {
         this.asks++

@@ -1705,6 +1705,27 @@ describe('Migration and node failure: a session', function () {
     assert.ok(lostAnswers > 0)
   })
 
+  it('[MQTT-3.2.2-3] is resumed by its owner after being frozen under the token of a claim whose response was lost', async () => {
+    await queuedOffline(20)
+    a = await cluster.restart(a)
+    const stored = cluster.tokenOf('x')
+    a.store.setContact('mute') // the claim is applied, but its response is lost
+    const refused = a.dial('x')
+    await cluster.advance(20_000)
+    assert(cluster.tokenOf('x').revision > stored.revision)
+    assert.equal(refused.of('connack')[0]?.reasonCode, 0x88)
+    a.store.setContact('open')
+
+    const elsewhere = b.dial('x')
+    while (!a.broker.sessions.departures.isLeaving('x', cluster.tokenOf('x'))) await cluster.advance(0.1)
+    b.store.setContact('cut')
+    elsewhere.vanish()
+    const back = acknowledging(a.dial('x'))
+    await cluster.advance(3000)
+    assert.equal(presentOf(back), true)
+    assert.deepEqual(textsOf(back), range(20))
+  })
+
   it('keeps all its messages if the claimant loses its lease during the compare-and-swap', async () => {
     let refused = 0
     for (let atMs = 1; atMs < 12; atMs++) {
