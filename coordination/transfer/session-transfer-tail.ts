@@ -82,6 +82,7 @@ export class TransferTail implements WaitingTail {
    * `caught-up`: down nodes to do so. `withdrawing`: the withdrawal of the old routes. `ending`: the confirmation of the last frame.
    */
   #phase: 'following' | 'flushing' | 'caught-up' | 'withdrawing' | 'ending' = 'following'
+  #flushStartedAtMs = 0
   /** The deduplication watermarks from `DepartingSessions.withdraw`; undefined until the routes are withdrawn. */
   #watermarks: readonly MessageId[] | undefined
   /** Down nodes that may still hold messages for this node; undefined until all live nodes have flushed theirs. */
@@ -257,6 +258,7 @@ export class TransferTail implements WaitingTail {
   /** Starts waiting for other nodes to flush their messages to this one. Later messages also reach the new owner directly. */
   #flush(): void {
     this.#phase = 'flushing'
+    this.#flushStartedAtMs = this.#ports.clock.now()
     this.#departures.leaveGroups(this.#subject.clientId)
     this.#departures.whenFlushed(unflushed => {
       this.#unflushed = unflushed
@@ -275,7 +277,7 @@ export class TransferTail implements WaitingTail {
     if (this.#unflushed !== undefined && this.#phase === 'flushing') this.#phase = 'caught-up'
     if (this.#unflushed?.length === 0 && this.#phase === 'caught-up') {
       this.#phase = 'withdrawing'
-      this.#departures.withdraw(this.#subject.clientId, watermarks => {
+      this.#departures.withdraw(this.#subject.clientId, this.#flushStartedAtMs, watermarks => {
         this.#watermarks = watermarks
         this.#resume()
       })

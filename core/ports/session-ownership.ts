@@ -206,9 +206,9 @@ export interface DepartingSessions {
    * Removes the old routes, once the new ones are in effect everywhere and nothing is in flight on the old ones.
    * The withdrawal is committed first, so `done` is never called synchronously. `done` receives deduplication
    * watermarks: per incarnation, the number up to which the session or its tail has every message. There are none if
-   * the routes may have been withdrawn before.
+   * the routes may have been withdrawn before. `flushedAtMs` is the monotonic time at which `whenFlushed` was called.
    */
-  withdraw(clientId: ClientId, done: (watermarks: readonly MessageId[]) => void): void
+  withdraw(clientId: ClientId, flushedAtMs: number, done: (watermarks: readonly MessageId[]) => void): void
   /**
    * Deletes the session, once the new owner has all of it or no node can need it. `wasTaken`: other nodes replaced or ended it while they
    * considered this node dead, so its will has not migrated.

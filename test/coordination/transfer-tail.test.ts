@@ -56,7 +56,8 @@ describe('TransferTail (messages that the old owner forwards after a session mig
       tailStored: () => undefined,
       leaveGroups: () => undefined,
       whenFlushed: (heard: (unflushed: readonly string[]) => void) => void flushes.push(heard),
-      withdraw: (_: string, done: (watermarks: []) => void) => clock.defer(() => done([])),
+      withdraw: (_: string, _flushedAtMs: number, done: (watermarks: []) => void) =>
+        clock.defer(() => done([])),
       forget: () => void (isForgotten = true),
     }
     newTail = () =>

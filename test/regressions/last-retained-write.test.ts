@@ -191,6 +191,30 @@ describe('A subscriber’s last retained write after a long outage', () => {
     assert.deepEqual(received(), ['writer-1'])
   })
 
+  for (const readMs of [0, 3000])
+    it(`is a returned message although the session migrates before its repeat, whose read takes ${readMs} ms`, async () => {
+      await start()
+      const local = await world.subscribe('local', 'node-1', 'light')
+      const { retained } = brokerOf(world.node('node-1')).mqtt
+      setLinks('block', 'node-1')
+      await world.clock.advance(20_000)
+      writer.publish('light', 1, { retain: true })
+      writer.publish('light', 0, { retain: true, isEmpty: true })
+      await world.clock.advance(FORGET_MS)
+      setLinks('unblock', 'node-1')
+      for (let step = 0; step < 4000 && retained.get('light') === undefined; step++)
+        await world.clock.advance(10)
+      assert.deepEqual(world.receivedBy('local'), ['writer-1', ''])
+      const complete = retained.complete.bind(retained)
+      if (readMs > 0)
+        retained.complete = (...args) => void world.clock.schedule(readMs, () => complete(...args))
+      local.disconnect()
+      await world.connect('local', 'node-2')
+      await world.clock.advance(40_000)
+      assert.deepEqual(world.holdersOf('local'), ['node-2'])
+      assert.deepEqual(world.receivedBy('local'), ['writer-1', '', 'writer-1'])
+    })
+
   it('is the stored one after a publisher has retransmitted an older QoS 2 write to a restarted worker without an index', async () => {
     world = await ClusterWorld.start(1, { workers: 2, retained: { isIndexShared: true } })
     await world.clock.advance(20_000)

@@ -276,19 +276,20 @@ export class SessionDepartures implements DepartingSessions {
     this.#services.forwarder.whenFlushed(onProgress)
   }
 
-  withdraw(clientId: ClientId, done: (watermarks: readonly MessageId[]) => void): void {
+  withdraw(clientId: ClientId, flushedAtMs: number, done: (watermarks: readonly MessageId[]) => void): void {
     const { held, commits } = this.#components
     const session = held.get(clientId)
     if (session?.departure === undefined) return
     session.departure = { ...session.departure, isWithdrawn: true }
     this.#services.journal.putSession(session.record())
-    commits.whenCommitted(() => {
+    const unroute = (): void => {
       if (held.get(clientId) !== session) return
       // Read the watermarks before withdrawing the routes, because later messages do not reach this session.
       const received = this.#stillRouted.delete(session) ? this.#services.router.receivedUpTo() : []
       this.#services.barrier.migrating(() => session.subscriptions.unroute())
       done(received)
-    })
+    }
+    this.#services.repeats.drain(session, flushedAtMs, () => commits.whenCommitted(unroute))
   }
 
   forget(clientId: ClientId, wasTaken = false): void {

@@ -25,6 +25,8 @@ export interface RepeatPort {
   caughtUp(session: Recipient): void
   /** Queues the session's pending repeats, so that they migrate with it. */
   flush(session: Recipient): void
+  /** Queues a departing session's postponed repeats and then calls `done`. All members must have flushed up to `flushedAtMs`. */
+  drain(session: Recipient, flushedAtMs: number, done: () => void): void
   /** The session has ended or left. */
   forget(session: Recipient): void
 }

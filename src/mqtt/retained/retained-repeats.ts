@@ -55,6 +55,8 @@ export class RetainedRepeats implements RepeatPort {
   readonly #lastSent = new Map<Recipient, Map<string, SentWrite>>()
   /** The sessions that get a topic's stored write once it has been read, and whether each is known to have had it. */
   readonly #due = new Map<string, Map<Recipient, boolean>>()
+  /** The calls of `drain` that wait for a read of `#due`. */
+  readonly #afterRead: (() => void)[] = []
   /** The topics whose stored write has arrived in a batch or through anti-entropy, and whose forward may still follow. */
   readonly #awaited: TopicSet
   /** The repeats that are due if no forward of an awaited topic comes, or that wait for a payload to become reachable. */
@@ -178,6 +180,16 @@ export class RetainedRepeats implements RepeatPort {
     this.forget(session)
   }
 
+  drain(session: Recipient, flushedAtMs: number, done: () => void): void {
+    for (const [topic, sessions] of this.#postponed)
+      if (sessions.has(session) && this.#awaited.has(topic)) this.#endWait(topic, flushedAtMs, false)
+    const check = (): void => {
+      for (const due of this.#due.values()) if (due.has(session)) return void this.#afterRead.push(check)
+      done()
+    }
+    check()
+  }
+
   forget(session: Recipient): void {
     this.#outdated.get(session)?.clear()
     this.#outdated.delete(session)
@@ -264,6 +276,7 @@ export class RetainedRepeats implements RepeatPort {
       this.#stored.read(topic, (write, isUnreachable) => {
         if (isUnreachable === true && retries < RETRIES_MAX) this.#retryLater(topic, retries + 1)
         else this.#deliver(topic, write && repeatOf(write))
+        for (const check of this.#afterRead.splice(0)) check()
       })
     })
   }
@@ -322,23 +335,22 @@ export class RetainedRepeats implements RepeatPort {
         forwarder.whenFlushed(offline => {
           if (isFirst) this.#flush = undefined
           isFirst = false
-          if (!this.#isStopped) this.#endWaits(startedAtMs, offline.length > 0)
+          if (this.#isStopped) return
+          for (const topic of [...this.#awaited]) this.#endWait(topic, startedAtMs, offline.length > 0)
         })
     })
   }
 
   /** No write from before `flushedAtMs` is still to be forwarded, except from an offline node's outbox. */
-  #endWaits(flushedAtMs: number, hasOfflineNodes: boolean): void {
+  #endWait(topic: string, flushedAtMs: number, hasOfflineNodes: boolean): void {
     const ageMsMin = this.#services.clock.now() - flushedAtMs + FLUSH_DELAY_MS
-    for (const topic of [...this.#awaited]) {
-      const write = this.#stored.latestOf(topic)
-      if (write !== undefined && this.#retained.hybridClock.ageMs(write.stamp.time) < ageMsMin)
-        this.#scheduleFlush()
-      else if (!hasOfflineNodes || write?.qos === 0) {
-        this.#awaited.delete(topic)
-        this.#unstored.delete(topic)
-        this.#repeatPostponed(topic)
-      }
+    const write = this.#stored.latestOf(topic)
+    if (write !== undefined && this.#retained.hybridClock.ageMs(write.stamp.time) < ageMsMin)
+      this.#scheduleFlush()
+    else if (!hasOfflineNodes || write?.qos === 0) {
+      this.#awaited.delete(topic)
+      this.#unstored.delete(topic)
+      this.#repeatPostponed(topic)
     }
   }
 }

@@ -16,12 +16,12 @@ describe('A migration tail whose last frame the new owner cannot commit', () => 
     const withdraw = departures.withdraw.bind(departures)
     let committed = b.disk
     let outcome = { isAccepted: false }
-    departures.withdraw = (clientId, done) => {
+    departures.withdraw = (clientId, flushedAtMs, done) => {
       committed = new Map(b.disk)
       b.broker.sessions.tails.whenStored = () => {}
       b.announced.clear()
       outcome = a.publish('t', 'last')
-      withdraw(clientId, done)
+      withdraw(clientId, flushedAtMs, done)
     }
     b.dial('x')
     await cluster.advance(5000)
