@@ -121,9 +121,9 @@ export class StoredWrites {
     // A stamp from a wrong clock is about to be corrected.
     if (entry === undefined || sharing?.mayBeAhead(entry) === true) return done(undefined)
     const take = (whole: Publication | undefined): void => {
-      // `complete` finds nothing if a deletion has been stored during the read.
+      // Start over: a session that has had the new write and then an older one waits for this read too.
       const isReplaced = compareStamps((this.latestOf(entry.topic) ?? entry).stamp, entry.stamp) > 0
-      if (whole === undefined && isReplaced) return this.read(entry.topic, done)
+      if (isReplaced) return this.read(entry.topic, done)
       const isExpired = ((whole ?? entry).expiresAtMs ?? Infinity) <= this.#timeline.now()
       if (whole === undefined) return done(undefined, isAbsent(entry) && !isExpired)
       done(!isExpired && this.isCurrent(whole as RetainedEntry) ? whole : undefined)
