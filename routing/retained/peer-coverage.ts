@@ -38,7 +38,7 @@ export class PeerCoverage {
     this.#announced = coverageUntil(coverage, nowMs)
     this.compare(this.#own.current())
     // The peer may have dropped a tombstone before it listed that bucket, and the pass then kept the deleted message.
-    if (beforeMs === 0 && this.knowsBetter) this.#pending = undefined
+    if (this.#missedDeletions().here.untilMs > beforeMs) this.#pending = undefined
   }
 
   /** Call when this node's coverage has changed. */
@@ -61,7 +61,9 @@ export class PeerCoverage {
 
   /** Called for a message from another peer or a reader. The running pass may already have compared its bucket. */
   storedFromElsewhere(stamp: RetainedStamp): void {
-    if (this.isDeletedIfPeerLacks(stamp)) this.#pending = undefined
+    // The peer may also have sent the message's expired tombstone, which only advanced this node's `forgottenMs`.
+    if (this.isDeletedIfPeerLacks(stamp) || wallMsOf(stamp.time) <= this.#own.forgottenMs)
+      this.#pending = undefined
   }
 
   /** The pass compares the messages stamped up to `untilMs`. */
