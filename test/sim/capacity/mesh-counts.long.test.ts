@@ -17,6 +17,7 @@ import type { MemberRates } from '../../../sim/capacity/member-rates.ts'
 import { meshLoad, total } from '../../../sim/capacity/mesh-load.ts'
 import { payloadBytesOf } from '../../../sim/capacity/replication-load.ts'
 import { BATCH_INTERVAL_MS } from '../../../routing/retained/batch-sender.ts'
+import { encodeRetainedFrame } from '../../../routing/wire/retained-frame-codec.ts'
 import { LAZY_WRITE_MS } from '../../../src/storage/lingering-store.ts'
 import { encodeControl } from '../../../src/storage/replication/replication-frames.ts'
 
@@ -43,7 +44,14 @@ function modelled(rates: MemberRates, perSecond = RARE): Counts {
   return { frames: frames / perSecond, writes: remoteWrites / perSecond, bytes: bytes / perSecond }
 }
 
-/** Returns the cluster's totals, less one heartbeat per second from each node to its replica host. */
+/** What a node causes each second, whatever the load: a heartbeat to its replica host, and a clock probe with its reply. */
+const periodicFrames = [
+  encodeControl({ type: 'beat', lineMs: 0 }),
+  encodeRetainedFrame({ type: 'clockProbe', sentAtMs: 0 }),
+  encodeRetainedFrame({ type: 'clockReply', sentAtMs: 0, systemMs: 0, confirmed: { wallMs: 0, ageMs: 0 } }),
+]
+
+/** Returns the cluster's totals, less the periodic frames. */
 async function totals(nodes: readonly StartedNode[]): Promise<Counts> {
   const pages = await Promise.all(
     nodes.map(async ({ adminUrl }) => (await fetch(`${adminUrl}/metrics`)).text()),
@@ -53,11 +61,11 @@ async function totals(nodes: readonly StartedNode[]): Promise<Counts> {
       (all, [, value]) => all + Number(value),
       0,
     )
-  const beats = (NODES * performance.now()) / 1000
+  const nodeSeconds = (NODES * performance.now()) / 1000
   return {
-    frames: sum('sent_frames') - beats,
-    writes: sum('writes') - beats,
-    bytes: sum('sent_bytes') - beats * encodeControl({ type: 'beat', lineMs: 0 }).length,
+    frames: sum('sent_frames') - nodeSeconds * periodicFrames.length,
+    writes: sum('writes') - nodeSeconds * periodicFrames.length,
+    bytes: sum('sent_bytes') - nodeSeconds * Buffer.concat(periodicFrames).length,
   }
 }
 
