@@ -164,9 +164,9 @@ export interface RetainedReplica {
   readonly tombstoneTtlMs: number
   /** Number of entries, including tombstones. */
   readonly entryCount: number
-  /** True if entries were rejected for lack of space and space is still short, so anti-entropy would not help. */
-  readonly isShort: boolean
   readonly limits: {
+    /** True if entries were rejected for lack of space and space is still short, so anti-entropy would not help. */
+    readonly isShort: boolean
     /** True for a tenant's topic while the tenant is far from its limits. */
     hasSpareQuota(topic: string): boolean
     /** True if the latest change created the topic, while the store is near `retained.messagesMax` or `retained.bytesMax`. */

@@ -132,7 +132,7 @@ export class RetainedSync {
       this.#keepRecentChanges()
       this.#replica.coverage.current()
       this.#scheduler.beginDue()
-      if (this.#replica.isShort) return
+      if (this.#replica.limits.isShort) return
       for (const peer of this.#peers.values()) if (peer.isLinkUp) this.#sendDigest(peer)
     })
   }
@@ -391,7 +391,7 @@ export class RetainedSync {
       peer.coverage.foundEqual(isEqual ? Infinity : second * 1000 - 1)
       peer.agreedUntilMs = isEqual ? Math.min(wallMs, this.#clock.wallNow()) : second * 1000
       this.#setCompared(peer, isEqual ? wallMs : second * 1000)
-    } else if (!this.#replica.isShort || !peer.isCompared) {
+    } else if (!this.#replica.limits.isShort || !peer.isCompared) {
       if (second === 0 || digest.settled === undefined) peer.loss.differed(this.#replica.checksum, checksum)
       else peer.loss.differed(this.#replica.checksums.before(second), digest.settled.checksum)
       // A joining peer fetches what it lacks from one member. Passes by the others would send it the same entries.

@@ -150,7 +150,7 @@ export class SyncPass {
   onPage(id: number, entries: readonly RetainedEntry[]): void {
     if (id !== this.#id || this.#phase !== 'bulk') return
     const { bulk, replica, whenWritable } = this.#context
-    bulk.after = replica.isShort ? '' : (entries.at(-1)?.topic ?? '')
+    bulk.after = replica.limits.isShort ? '' : (entries.at(-1)?.topic ?? '')
     bulk.count = bulk.after === '' ? 0 : bulk.count + entries.length
     // The pages are not one snapshot, so a comparison follows.
     if (bulk.after === '') this.begin()

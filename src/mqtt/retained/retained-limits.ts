@@ -46,6 +46,8 @@ export class RetainedLimits implements LimitUsage {
   readonly #sharing: () => RetainedSharing | undefined
   readonly #log: ThrottledLog
   #newestTopic: string | undefined
+  /** True if a peer's message was rejected because the heap or disk was nearly full. `isShort` resets it once there is space again. */
+  #hasRejectedEntries = false
 
   constructor(index: RetainedIndex, services: LimitServices, sharing: () => RetainedSharing | undefined) {
     this.#sharing = sharing
@@ -61,6 +63,16 @@ export class RetainedLimits implements LimitUsage {
 
   get byteCount(): number {
     return this.#index.byteCount
+  }
+
+  get isShort(): boolean {
+    this.#hasRejectedEntries &&= this.#services.room.isFull
+    return this.#hasRejectedEntries
+  }
+
+  rejectedFromPeer(topic: string): void {
+    this.report(topic)
+    this.#hasRejectedEntries = true
   }
 
   get #usage(): LimitUsage {

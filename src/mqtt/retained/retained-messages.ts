@@ -85,8 +85,6 @@ export class RetainedMessages implements RetainedReplica {
   readonly #origins = new RetainedOrigins()
   readonly tombstones: RetainedTombstones
   incarnation: Incarnation = 1
-  /** True if a peer's message was rejected because the heap or disk was nearly full. `isShort` resets it once there is space again. */
-  #hasRejectedEntries = false
   #isStopped = false
 
   constructor(
@@ -145,11 +143,6 @@ export class RetainedMessages implements RetainedReplica {
 
   get checksum(): number {
     return this.checksums.checksum
-  }
-
-  get isShort(): boolean {
-    this.#hasRejectedEntries &&= this.#services.room.isFull
-    return this.#hasRejectedEntries
   }
 
   /** Called once the node has joined. Later changes are stamped with this incarnation. */
@@ -288,9 +281,8 @@ export class RetainedMessages implements RetainedReplica {
       return false
     }
     if (!isAdmitted && this.limits.exceedsCapacity(topic, payloadBytesOf(entry))) {
-      this.limits.report(topic)
+      this.limits.rejectedFromPeer(topic)
       this.coverage.rejected(Math.min(wallMsOf(stamp.time), wallMsOf((known ?? stamp).time)))
-      this.#hasRejectedEntries = true
       // Remove the superseded message. Other nodes have the new one, and anti-entropy brings it here once there is space.
       if (known !== undefined) this.discard(topic)
       return false
