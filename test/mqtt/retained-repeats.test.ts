@@ -744,7 +744,7 @@ describe('A subscriber’s last retained write', () => {
     })
 
     /** Only the replica's host gets the first writer's message before node-0 is lost. The second writer then overwrites it. */
-    async function failOver(beforeRetransmission = async (): Promise<void> => {}): Promise<void> {
+    async function failOver(beforeRetransmission = (): unknown => undefined): Promise<void> {
       world.conditions.block('node-0', other)
       first.publish('light', 2, { retain: true })
       await world.clock.advance(100)
@@ -778,6 +778,26 @@ describe('A subscriber’s last retained write', () => {
         world.clock.schedule(90, () => watcher.dropConnection(false))
         await failOver()
         assert.deepEqual(world.receivedBy('watcher').slice(-2), ['second-1', 'first-1'])
+      })
+
+    for (const qos of [0, 1] as const)
+      it(`is that write at QoS ${qos} if the topic awaits another forward and the session migrates right afterwards`, async () => {
+        await world.subscribe('blocker', other, 'light')
+        const watcher = await world.connect('watcher', host)
+        watcher.subscribe({ filter: 'light', qos, barrier: 'all' })
+        await world.clock.advance(5000)
+        await failOver(() => {
+          // Simulates a write that arrives through anti-entropy.
+          const { retained } = world.node(host).broker!.mqtt
+          const stored = retained.entryOf('light') ?? assert.fail()
+          retained.applyUnrouted({ ...stored, stamp: { ...stored.stamp, time: retained.hybridClock.next() } })
+          world.clock.schedule(200, () => {
+            watcher.dropConnection(false)
+            watcher.connect(other)
+          })
+        })
+        assert.deepEqual(world.holdersOf('watcher'), [other])
+        assert.deepEqual(world.receivedBy('watcher'), ['first-1', 'second-1', 'first-1'])
       })
 
     it('is that write although the session of a subscriber that had received it is migrating', async () => {

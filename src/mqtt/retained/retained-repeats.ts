@@ -122,9 +122,11 @@ export class RetainedRepeats implements RepeatPort {
     const stored = this.#stored
     if (qos > 0 ? stored.isCurrent(write) || stored.hasSameContent(write) : stored.hasChangedContent(write))
       this.#repeat(session, write.topic)
+    // The retransmission is the write's forward, so a repeat has nothing to wait for.
+    this.skippedForward(session, write)
   }
 
-  /** Does not wait for the flush, because a crash would lose the postponed repeat. A tail, however, may still bring the write. */
+  /** Does not wait for the flush, because a crash or migration would lose the postponed repeat. A tail, however, may still bring the write. */
   skippedForward(session: Recipient, write: RetainedEntry): void {
     const { topic } = write
     if (!this.#awaited.has(topic) || hasTails(session) || !this.#stored.isCurrent(write)) return
