@@ -176,6 +176,31 @@ describe('A subscriber’s last retained write after a long outage', () => {
       assert.deepEqual(received(), isDeleted ? ['writer-1', ''] : ['writer-1'])
     })
 
+  for (const isReceiverDown of [false, true])
+    it(`stays a deletion if an outbox delivers the deleted message after a long outage of ${isReceiverDown ? 'all nodes' : 'its node'}`, async () => {
+      await start()
+      await world.subscribe('remote', 'node-2', 'light')
+      const eraser = await world.connect('eraser', 'node-2')
+      world.conditions.block('node-1', 'node-0')
+      writer.publish('light', 1, { retain: true })
+      await world.clock.advance(1500)
+      eraser.publish('light', 1, { retain: true, isEmpty: true })
+      await world.clock.advance(25_000)
+      const down = isReceiverDown ? world.nodes : [world.node('node-1')]
+      for (const node of down) {
+        node.shouldRestart = false
+        node.crash('killed by the test')
+      }
+      await world.clock.advance(FORGET_MS)
+      world.conditions.unblock('node-1', 'node-0')
+      for (const node of down) node.boot()
+      await world.clock.advance(60_000)
+      for (const node of world.nodes)
+        assert.equal(brokerOf(node).mqtt.retained.get('light')?.topic, undefined, node.nodeId)
+      assert.deepEqual(received(), ['', 'writer-1', ''])
+      assert.deepEqual(world.receivedBy('remote'), ['writer-1', ''])
+    })
+
   it('is a deleted message that has returned after its tombstone', async () => {
     await start()
     await world.subscribe('local', 'node-1', 'light')

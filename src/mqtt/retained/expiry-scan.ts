@@ -1,9 +1,12 @@
+import { evictOldest } from '../../../core/collections/evict-oldest.ts'
 import { wallMsOf } from '../../../core/hybrid-clock.ts'
 import type { RetainedEntry, RetainedIndex, RetainedReplica } from '../../../core/ports/retained.ts'
 import { expiryOf } from '../../../core/retained/retained-entry.ts'
 import type { CoverageTracker } from './coverage-tracker.ts'
 import type { RetainedServices } from './retained-entries.ts'
 import type { RetainedTombstones } from './retained-tombstones.ts'
+
+const DROPPED_TOPICS_MAX = 16_384
 
 interface Replica extends Pick<RetainedReplica, 'entryOf' | 'discard'> {
   readonly tombstones: RetainedTombstones
@@ -35,4 +38,6 @@ export function dropTombstone(replica: Replica, { topic, stamp }: RetainedEntry)
   // Saved first, so that no crash leaves a deletion without either record of it.
   replica.coverage.forgot(wallMsOf(stamp.time))
   replica.discard(topic)
+  replica.tombstones.dropped.set(topic, stamp)
+  evictOldest(replica.tombstones.dropped, DROPPED_TOPICS_MAX)
 }

@@ -219,12 +219,14 @@ export class RetainedMessages implements RetainedReplica {
   /**
    * Returns true if a forwarded message must not be stored. An outbox may deliver it after a deletion whose tombstone is gone. If this node
    * was offline when the message was published, anti-entropy decides instead, because the sender still has the message or knows better.
-   * The same applies if `links` shows that this node has already had the message.
+   * The same applies if `links` shows that this node has already had the message, or if the node remembers the dropped tombstone.
    */
   ignoreIfStale(entry: RetainedEntry, links?: Links): boolean {
+    if (!this.mayBeDeleted(entry)) return false
     const stampMs = wallMsOf(entry.stamp.time)
-    const isIgnored =
-      this.mayBeDeleted(entry) && (this.coverage.wasOfflineAt(stampMs) || links?.hasHad(entry.stamp) === true)
+    const dropped = this.tombstones.dropped.get(entry.topic)
+    const isDeleted = dropped !== undefined && compareStamps(dropped, entry.stamp) >= 0
+    const isIgnored = isDeleted || this.coverage.wasOfflineAt(stampMs) || links?.hasHad(entry.stamp) === true
     if (isIgnored && !isTombstone(entry)) this.onIgnored?.(entry)
     return isIgnored
   }

@@ -18,6 +18,8 @@ export class RetainedTombstones {
   byteCount = 0
   /** Tombstones that were dropped at the limit, before they expired. */
   evictedCount = 0
+  /** By topic, the stamps of the most recently dropped tombstones. An outbox can still deliver the messages that they replaced. */
+  readonly dropped = new Map<string, RetainedEntry['stamp']>()
   readonly #index: RetainedIndex
   readonly #bytesMax: number
   /** By the second of the stamp. */
