@@ -5,6 +5,7 @@
  * publish-origin.ts lists the checks of each source.
  */
 import { isUtf8 } from 'node:buffer'
+import { timeOfWallMs } from '../../core/hybrid-clock.ts'
 import type { RetainedEntry } from '../../core/ports/retained.ts'
 import type { Acceptance } from '../../core/ports/routing.ts'
 import type { PublishHook } from '../../core/ports/publish-hook.ts'
@@ -37,11 +38,13 @@ export interface QueueTopics {
 }
 
 interface IngressServices
-  extends AdmissionServices, Pick<MqttServices, 'access' | 'options' | 'journal' | 'slow'> {
+  extends AdmissionServices, Pick<MqttServices, 'access' | 'options' | 'journal' | 'ownership' | 'slow'> {
   readonly queues?: QueueTopics | undefined
 }
 
 const DOLLAR = 0x24
+/** A longer gap between two checks is a pause. Input that is read within the same time after it may be as old as the pause. */
+const PAUSE_MS = 2000
 
 const unobserved: Acceptance = { expect() {}, settle() {}, requireCommitted() {} }
 
@@ -59,6 +62,7 @@ export class PublishIngress {
   readonly #encoder = new PublishEncoder()
   /** The topics that each waiting publisher's message will retain. They are computed once, because a rule's topic can depend on the time. */
   readonly #awaited = new WeakMap<PublishOrigin, { topic: string; topics: readonly string[] }>()
+  readonly #pause = { checkedAtMs: Infinity, endedAtMs: -Infinity, time: 0 }
 
   constructor(services: IngressServices) {
     this.#services = services
@@ -73,6 +77,18 @@ export class PublishIngress {
   setDelayConnector(name: string | undefined): void {
     if (name === this.#delayed?.connector) return
     this.#delayed = name === undefined ? undefined : new DelayedIngress(name, this.#services)
+  }
+
+  /** Call every second. Just after a pause, returns the latest time at which it can have begun, plus a step per call to keep writes in order. */
+  checkForPause(): PublishOrigin['late'] {
+    const { clock, retained } = this.#services
+    const nowMs = clock.now() + clock.suspendedMs()
+    if (nowMs - this.#pause.checkedAtMs > PAUSE_MS) this.#pause.endedAtMs = nowMs
+    this.#pause.checkedAtMs = nowMs
+    const isRecent = nowMs - this.#pause.endedAtMs < PAUSE_MS
+    const time = (this.#pause.time = isRecent ? this.#pause.time + 1 : timeOfWallMs(clock.wallNow() + 1000))
+    if (!isRecent) return undefined
+    return { earliest: time, latest: time, incarnation: retained.incarnation, found: undefined }
   }
 
   /** Returns the topic for which a publisher needs permission: TOPIC for `$delayed/N/TOPIC`, and otherwise the topic itself. */
@@ -250,10 +266,12 @@ export class PublishIngress {
     else if (origin.source === sources.will) stats.willsSuperseded++
   }
 
-  /** Returns the message to route. A will that is too old to be retained loses its RETAIN flag, but has a stamp (PROTOCOL 10.13). */
+  /** Returns the message to route. A write that is too old to be retained loses its RETAIN flag, but has a stamp (PROTOCOL 10.13). */
   #retain({ late }: PublishOrigin, message: Publication, slot: AcknowledgementSlot | undefined): Publication {
-    const { options, retained, journal } = this.#services
+    const { options, retained, journal, ownership } = this.#services
     if (!message.retain || !options.retainAvailable) return message
+    // The client may have written again on another node while this one was paused (PROTOCOL 3.2).
+    if (slot === undefined && !ownership.mayAcknowledge()) late ??= this.checkForPause()
     const backdated = late && stampTimeOf(retained, message, late)
     retained.publish(message, slot !== undefined && message.qos > 0, backdated?.time) // [MQTT-3.1.2-15]
     slot?.requireCommitted(journal.appended)

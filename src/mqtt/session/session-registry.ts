@@ -339,6 +339,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   #sweep(): void {
     this.wills.noteServing()
     this.#watch.check()
+    this.#services.ingress.checkForPause()
     this.#services.ended.summarize()
     if (!this.held.mayExpire) return
     this.orphans.wake()
