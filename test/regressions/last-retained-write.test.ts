@@ -201,6 +201,38 @@ describe('A subscriber’s last retained write after a long outage', () => {
       assert.deepEqual(world.receivedBy('remote'), ['writer-1', ''])
     })
 
+  for (const isDeletedLast of [true, false])
+    it(`is the stored one if a restarted reader hands over a message from ${isDeletedLast ? 'before' : 'after'} a dropped tombstone`, async () => {
+      await start(true)
+      await world.subscribe('local', 'node-1', 'light')
+      const onReader = await world.connect('other', 'node-1.w1')
+      // The source's coverage ends when it loses a link.
+      world.node('node-2').shouldRestart = false
+      world.node('node-2').crash('killed by the test')
+      const writes = [
+        () => onReader.publish('light', 1, { retain: true }),
+        () => writer.publish('light', 1, { retain: true, isEmpty: true }),
+      ]
+      for (const write of isDeletedLast ? writes : writes.toReversed()) {
+        write()
+        await world.clock.advance(500)
+      }
+      for (const client of [writer, onReader]) client.disableReconnect()
+      const workers = ['node-1', 'node-0', 'node-2'].flatMap(id => [world.node(id), world.node(`${id}.w1`)])
+      for (const worker of workers) {
+        worker.shouldRestart = false
+        worker.crash('killed by the test')
+      }
+      await world.clock.advance(FORGET_MS)
+      for (const worker of workers.slice(0, 2)) worker.boot()
+      await world.clock.advance(30_000)
+      for (const worker of workers.slice(2)) worker.boot()
+      await world.clock.advance(40_000)
+      const { retained } = brokerOf(world.node('node-1')).mqtt
+      assert.equal(retained.match('light').length, isDeletedLast ? 0 : 1)
+      assert.equal(world.receivedBy('local').at(-1), isDeletedLast ? '' : 'other-1')
+    })
+
   it('is a deleted message that has returned after its tombstone', async () => {
     await start()
     await world.subscribe('local', 'node-1', 'light')

@@ -179,7 +179,9 @@ export class IndexSource {
   #store(entry: RetainedEntry, { periods, forgottenMs }: RetainedCoverage): number {
     const { replica, sync } = this.#context
     const stampMs = wallMsOf(entry.stamp.time)
-    const isDeletedIfUnknown = stampMs <= forgottenMs && (isTombstone(entry) || covers(periods, stampMs))
+    const isDeletedIfUnknown =
+      stampMs <= forgottenMs &&
+      (isTombstone(entry) || covers(periods, stampMs) || replica.tombstones.wasDeleted(entry))
     if (isDeletedIfUnknown && replica.entryOf(entry.topic) === undefined) return storeOutcome.superseded
     if (replica.applyUnrouted(entry, true)) sync.stored(entry.stamp)
     const current = replica.entryOf(entry.topic)

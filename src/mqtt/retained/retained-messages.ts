@@ -224,8 +224,7 @@ export class RetainedMessages implements RetainedReplica {
   ignoreIfStale(entry: RetainedEntry, links?: Links): boolean {
     if (!this.mayBeDeleted(entry)) return false
     const stampMs = wallMsOf(entry.stamp.time)
-    const dropped = this.tombstones.dropped.get(entry.topic)
-    const isDeleted = dropped !== undefined && compareStamps(dropped, entry.stamp) >= 0
+    const isDeleted = this.tombstones.wasDeleted(entry)
     const isIgnored = isDeleted || this.coverage.wasOfflineAt(stampMs) || links?.hasHad(entry.stamp) === true
     if (isIgnored && !isTombstone(entry)) this.onIgnored?.(entry)
     return isIgnored

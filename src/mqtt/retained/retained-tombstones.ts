@@ -3,7 +3,7 @@ import { wallMsOf } from '../../../core/hybrid-clock.ts'
 import { limits } from '../../../core/limits.ts'
 import type { RetainedEntry, RetainedIndex } from '../../../core/ports/retained.ts'
 import { secondOf } from '../../../core/retained/retained-buckets.ts'
-import { expiryOf, tombstoneOf } from '../../../core/retained/retained-entry.ts'
+import { compareStamps, expiryOf, tombstoneOf } from '../../../core/retained/retained-entry.ts'
 
 /** Memory per tombstone, in addition to its topic and properties. */
 const OVERHEAD_BYTES = 100
@@ -18,7 +18,7 @@ export class RetainedTombstones {
   byteCount = 0
   /** Tombstones that were dropped at the limit, before they expired. */
   evictedCount = 0
-  /** By topic, the stamps of the most recently dropped tombstones. An outbox can still deliver the messages that they replaced. */
+  /** By topic, the stamps of the most recently dropped tombstones. An outbox or a reader can still have the messages that they replaced. */
   readonly dropped = new Map<string, RetainedEntry['stamp']>()
   readonly #index: RetainedIndex
   readonly #bytesMax: number
@@ -41,6 +41,12 @@ export class RetainedTombstones {
   get(topic: string): RetainedEntry | undefined {
     // A lookup encodes the topic even if the index is empty.
     return this.size === 0 ? undefined : fromRow(this.#index.get(topic) as RetainedEntry | undefined)
+  }
+
+  /** True if a tombstone in `dropped` has replaced the write. */
+  wasDeleted({ topic, stamp }: RetainedEntry): boolean {
+    const dropped = this.dropped.get(topic)
+    return dropped !== undefined && compareStamps(dropped, stamp) >= 0
   }
 
   /** See `RetainedIndex.entries`. */
