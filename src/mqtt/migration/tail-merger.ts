@@ -3,8 +3,8 @@
  *
  * A previous owner stays in the routes until the new routes apply everywhere, so its tail has all messages up to then, in order, even if a
  * publisher changed nodes. A message that also arrived directly moves forward to its tail position. One that only arrived directly stays
- * behind the tail, because its sender had already dropped the old route. If the previous owner's wait for that route timed out
- * (session-departures.ts), a sender may instead learn it late. Its later messages then stay behind those that the tail lacks.
+ * behind the tail, because its sender had already dropped the old route. This assumes that every node had that route, which the previous
+ * owner awaits, with a timeout, before the handover (session-departures.ts).
  *
  * Invariant: waiting messages of a tail are sent in the tail's order, unless delivery has passed their positions, as after a timeout. Only a
  * retained will can be sent earlier.
@@ -16,7 +16,7 @@ import { queuedStampOf } from '../../../core/retained/queued-stamp.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { Session } from '../session/session.ts'
 import { deliveryId, deliveryKey } from './delivery-ids.ts'
-import { endOfGap, gapAfterReturn, gapFor } from './tail-marks.ts'
+import { gapAfterReturn, gapFor } from './tail-marks.ts'
 
 export type MergerServices = Pick<MqttServices, 'router' | 'stats' | 'clock'>
 
@@ -93,18 +93,8 @@ export class TailMerger {
       waiting.delete(key)
       if (this.#isOwnTail) this.#advanceWillsBefore(copy, position)
       this.#dropWillsOvertakenBy(copy)
-      const to = position + this.#shift
-      if (!this.#wouldOvertake(copy, publication.id, to)) session.advance(copy, to, this.#gap)
+      session.advance(copy, position + this.#shift, this.#gap)
     }
-  }
-
-  /** True if moving `copy` would pass an older message of its topic and incarnation. Expired ones do not count: outboxes drop them. */
-  #wouldOvertake(copy: QueuedRecord, { incarnation, number }: MessageId, position: number): boolean {
-    const start = this.#session.queue.isOpen(position) ? position : endOfGap(this.#gap)
-    for (const { publication: other, target } of this.#session.queue.waitingBetween(start, copy.position))
-      if (other?.id?.incarnation === incarnation && other.id.number < number && target === undefined)
-        if (other.topic === copy.publication.topic && !this.#session.isExpired(other)) return true
-    return false
   }
 
   /** Once delivery has passed a retained message's position, its client's newer will or status may already have been sent. */

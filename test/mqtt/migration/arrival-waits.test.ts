@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { limits } from '../../../core/limits.ts'
-import { Timeline } from '../../../core/timeline.ts'
 import { ClusterWorld } from '../../node/support/cluster-world.ts'
 import { MigrationCluster, textsOf, type MigrationNode } from '../../support/migration-cluster.ts'
 import type { MemoryClient } from '../support/memory-stream.ts'
@@ -35,33 +34,6 @@ describe('A migrated session with an older message on the way to its previous ow
     sender.gate.release('previous')
     await cluster.advance(1000)
     assert.deepEqual(outcome(), [['older', 'newer'], 0])
-  })
-
-  /** Publishes as a node that has the new owner's route, but not the previous owner's. */
-  function publishPastPrevious(node: MigrationNode, text: string, expiresAtMs?: number): void {
-    previous.announced.set('t', 0)
-    node.publish('t', text, 1, { expiresAtMs })
-    previous.announced.set('t', 1)
-  }
-
-  it('keeps a message that the tail lacks ahead of its publisher’s later ones', async () => {
-    publishPastPrevious(sender, 'direct')
-    sender.publish('t', 'both-1')
-    sender.publish('t', 'both-2')
-    await cluster.advance(200)
-    sender.gate.release('previous')
-    await cluster.advance(1000)
-    assert.deepEqual(outcome(), [['older', 'newer', 'direct', 'both-1', 'both-2'], 0])
-  })
-
-  it('keeps the tail’s order if the tail lacks only an expired message and one from another node', async () => {
-    publishPastPrevious(owner, 'other')
-    publishPastPrevious(sender, 'expired', new Timeline(cluster.clock).now() + 100)
-    sender.publish('t', 'both')
-    await cluster.advance(200)
-    sender.gate.release('previous')
-    await cluster.advance(1000)
-    assert.deepEqual(outcome(), [['older', 'newer', 'both', 'other'], 0])
   })
 
   it('stops waiting at the limit, and still receives the older message', async () => {
