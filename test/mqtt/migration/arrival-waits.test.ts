@@ -1,7 +1,12 @@
 import assert from 'node:assert/strict'
 import { limits } from '../../../core/limits.ts'
 import { ClusterWorld } from '../../node/support/cluster-world.ts'
-import { MigrationCluster, textsOf, type MigrationNode } from '../../support/migration-cluster.ts'
+import {
+  ACCEPT_TIMEOUT_MS,
+  MigrationCluster,
+  textsOf,
+  type MigrationNode,
+} from '../../support/migration-cluster.ts'
 import type { MemoryClient } from '../support/memory-stream.ts'
 
 describe('A migrated session with an older message on the way to its previous owner', function () {
@@ -34,6 +39,22 @@ describe('A migrated session with an older message on the way to its previous ow
     sender.gate.release('previous')
     await cluster.advance(1000)
     assert.deepEqual(outcome(), [['older', 'newer'], 0])
+  })
+
+  it('keeps the order of a publisher whose pending forwards reach the tail before older messages', async () => {
+    const packet = { cmd: 'publish', topic: 't', qos: 1, dup: false, retain: false } as const
+    const before = sender.dial('p')
+    await cluster.advance(200)
+    before.send({ ...packet, messageId: 1, payload: 'p-1' })
+    await cluster.advance(ACCEPT_TIMEOUT_MS + 500)
+    const after = owner.dial('p')
+    await cluster.advance(500)
+    after.send({ ...packet, messageId: 2, payload: 'p-2' })
+    await cluster.advance(1000)
+    sender.gate.release('previous')
+    await cluster.advance(2000)
+    const texts = textsOf(client).filter(text => text.startsWith('p-'))
+    assert.deepEqual([texts, owner.broker.stats.tailsLate], [['p-1', 'p-2'], 0])
   })
 
   it('stops waiting at the limit, and still receives the older message', async () => {
