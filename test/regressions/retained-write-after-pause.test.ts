@@ -12,7 +12,7 @@ for (const isIndexShared of [false, true])
     /** Connects a client that neither pings nor gives up. Returns a function that writes to the topic. */
     async function connect(clientId: string, nodeId: string) {
       const socket = world.node(nodeId).dial({ onData() {}, onClose() {} })
-      const send = (packet: Packet): void => void socket?.send(generate(packet))
+      const send = (packet: Packet): void => socket?.send(generate(packet))
       send({ cmd: 'connect', clientId, clean: true, keepalive: 0 })
       await world.clock.advance(2000)
       return async (payload: string, qos: 0 | 1 = 0): Promise<void> => {
