@@ -56,7 +56,7 @@ export class Timeline {
   now(): number {
     const nowMs = this.#clock.now()
     // A deadline that was set just after a suspend, but before the suspend is counted, would pass early by its whole length.
-    if (this.#clock.wallNow() - nowMs - this.#wallLeadMs >= SUSPEND_MS_MIN) this.#countSuspend()
+    if (Math.abs(this.#clock.wallNow() - nowMs - this.#wallLeadMs) >= SUSPEND_MS_MIN) this.#countSuspend()
     return Math.floor(nowMs) + this.#offsetMs
   }
 

@@ -87,8 +87,7 @@ export class NodeLease {
   /** Obtains a new lease and starts renewing it. Rejects if the store does not respond. */
   async grant(): Promise<void> {
     const { store, clock } = this.#context
-    const sentMs = clock.now()
-    const sentWallMs = clock.wallNow()
+    const sent = { sentMs: clock.now(), sentWallMs: clock.wallNow(), sentSuspendedMs: clock.suspendedMs() }
     const { leaseId, ttlMs } = await store.grantLease(this.#options.leaseTtlMs)
     if (this.#isStopped) {
       await store.revokeLease(leaseId)
@@ -98,7 +97,7 @@ export class NodeLease {
     this.#ttlMs = ttlMs
     this.#isFailing = false
     this.#deadline.clear()
-    this.#onRenewal({ leaseId, sentMs, sentWallMs })
+    this.#onRenewal({ leaseId, ...sent })
   }
 
   /** Stops relying on the lease and tries to revoke it. Its keys are deleted now, or when it expires. */
@@ -143,14 +142,14 @@ export class NodeLease {
     })
   }
 
-  #extend({ leaseId, sentMs, sentWallMs }: LeaseRenewal): void {
+  #extend({ leaseId, ...sent }: LeaseRenewal): void {
     const { leaseMarginMs, renewIntervalMs: intervalMs, standbyMs = 0 } = this.#options
     const reliableMs = this.#ttlMs - leaseMarginMs
     // Do not shorten the deadline: the standby thread may have sent a later renewal.
-    if (sentMs + reliableMs < this.#deadline.atMs) return
-    this.#deadline.set(sentMs, sentWallMs, reliableMs)
+    if (sent.sentMs + reliableMs < this.#deadline.atMs) return
+    this.#deadline.set(sent, reliableMs)
     // Only the event loop extends the standby thread's renewal period, so the lease still expires if the loop hangs.
-    const firstInMs = sentMs + 2 * intervalMs - this.#context.clock.now()
+    const firstInMs = sent.sentMs + 2 * intervalMs - this.#context.clock.now()
     this.#standby?.cover({ leaseId, firstInMs, intervalMs, forMs: standbyMs })
   }
 
@@ -164,14 +163,13 @@ export class NodeLease {
     const { store, clock, logger } = this.#context
     const leaseId = this.#leaseId
     if (leaseId === undefined) return
-    const sentMs = clock.now()
-    const sentWallMs = clock.wallNow()
+    const sent = { sentMs: clock.now(), sentWallMs: clock.wallNow(), sentSuspendedMs: clock.suspendedMs() }
     const answer = await store.keepAlive(leaseId).catch(errorMessage)
     if (leaseId !== this.#leaseId) return
     if (answer === 'alive') {
       if (this.#isFailing) logger.info('lease renewal recovered', { event: 'lease.renewal-recovered' })
       this.#isFailing = false
-      this.#onRenewal({ leaseId, sentMs, sentWallMs })
+      this.#onRenewal({ leaseId, ...sent })
       this.#listener.onExtended()
     } else if (answer === 'expired') {
       this.#forget()

@@ -2,15 +2,18 @@
  * A lease deadline that is safe against clock anomalies.
  *
  * It expires when either clock says so: the monotonic clock stops while a machine is suspended, and the wall clock may
- * be set back. Invariant: each check caps the remaining wall time at the remaining monotonic time (plus `WALL_GRAIN_MS`), so
- * setting the wall clock back cannot hide a suspension that begins after the next check.
+ * be set back. Invariant: a check that finds the two clocks moved apart caps the remaining wall time at the remaining monotonic time,
+ * less the suspend that the OS reports. Setting the wall clock back therefore hides neither that suspend nor a later one.
  */
 import type { Clock } from '../../core/ports/clock.ts'
+import type { SendTime } from '../../core/ports/lease-standby.ts'
 
 export class Deadline {
   readonly #clock: Clock
   #atMs = -Infinity
   #wallAtMs = -Infinity
+  #wallLeadMs = 0
+  #sentSuspendedMs = 0
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -21,10 +24,12 @@ export class Deadline {
     return this.#atMs
   }
 
-  /** Sets the deadline to `forMs` after the given monotonic and wall clock readings. */
-  set(sinceMs: number, sinceWallMs: number, forMs: number): void {
-    this.#atMs = sinceMs + forMs
-    this.#wallAtMs = sinceWallMs + forMs
+  /** Sets the deadline to `forMs` after a request was sent. */
+  set({ sentMs, sentWallMs, sentSuspendedMs }: SendTime, forMs: number): void {
+    this.#atMs = sentMs + forMs
+    this.#wallAtMs = sentWallMs + forMs
+    this.#wallLeadMs = sentWallMs - sentMs
+    this.#sentSuspendedMs = sentSuspendedMs ?? this.#sentSuspendedMs
   }
 
   clear(): void {
@@ -34,13 +39,16 @@ export class Deadline {
 
   /** True until the deadline passes. Must be cheap: it is called before every acknowledgement. */
   isAhead(): boolean {
-    const leftMs = this.#atMs - this.#clock.now()
+    const nowMs = this.#clock.now()
     const wallMs = this.#clock.wallNow()
-    if (leftMs <= 0 || wallMs >= this.#wallAtMs) return false
-    this.#wallAtMs = Math.min(this.#wallAtMs, wallMs + leftMs + WALL_GRAIN_MS)
-    return true
+    if (Math.abs(wallMs - nowMs - this.#wallLeadMs) > WALL_JITTER_MS) {
+      this.#wallLeadMs = wallMs - nowMs
+      const sleptMs = Math.max(0, this.#clock.suspendedMs() - this.#sentSuspendedMs)
+      this.#wallAtMs = Math.min(this.#wallAtMs, this.#atMs - sleptMs + this.#wallLeadMs)
+    }
+    return nowMs < this.#atMs && wallMs < this.#wallAtMs
   }
 }
 
-/** Resolution of the wall clock. */
-const WALL_GRAIN_MS = 1
+/** Noise in the wall clock's lead over the monotonic clock. It must not trigger `Clock.suspendedMs`, which is a system call. */
+const WALL_JITTER_MS = 2

@@ -8,14 +8,13 @@
  */
 import type { NodeId } from '../../core/ids.ts'
 import type { Clock } from '../../core/ports/clock.ts'
+import type { SendTime } from '../../core/ports/lease-standby.ts'
 import { Deadline } from './deadline.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import { incarnationName } from './peer-lease-grantor.ts'
 
-interface LeaseRequest {
+interface LeaseRequest extends SendTime {
   readonly id: number
-  readonly sentMs: number
-  readonly sentWallMs: number
 }
 
 interface Witness {
@@ -84,7 +83,8 @@ export class PeerLeaseRequester {
       if (isFresh || isAsked) continue
       const id = ++this.#lastId
       const usable = witness.requests.filter(request => sentMs - request.sentMs < peerLeaseMs)
-      witness.requests = [...usable, { id, sentMs, sentWallMs: clock.wallNow() }]
+      const request = { id, sentMs, sentWallMs: clock.wallNow(), sentSuspendedMs: clock.suspendedMs() }
+      witness.requests = [...usable, request]
       send(witness.nodeId, id, peerLeaseMs)
     }
   }
@@ -98,7 +98,7 @@ export class PeerLeaseRequester {
     if (forMs <= 0) return
     witness.requests = witness.requests.filter(sent => sent.id > id)
     const reliableMs = Math.min(forMs, this.#context.peerLeaseMs) - this.#context.marginMs
-    witness.end.set(request.sentMs, request.sentWallMs, reliableMs)
+    witness.end.set(request, reliableMs)
     this.#context.onExtended()
   }
 

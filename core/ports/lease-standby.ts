@@ -1,10 +1,14 @@
-/** A renewal that the coordination store confirmed. */
-export interface LeaseRenewal {
-  readonly leaseId: string
-  /** `Clock.now`, read no later than when the renewal was sent. */
+/** Readings of `Clock.now`, `wallNow` and `suspendedMs`, taken no later than when a request was sent. */
+export interface SendTime {
   readonly sentMs: number
-  /** Like `sentMs`, by the wall clock. */
   readonly sentWallMs: number
+  /** If absent, the reading of the previous request applies, which can only shorten a lease. */
+  readonly sentSuspendedMs?: number
+}
+
+/** A renewal that the coordination store confirmed. */
+export interface LeaseRenewal extends SendTime {
+  readonly leaseId: string
 }
 
 export interface LeaseCover {
