@@ -44,6 +44,8 @@ export class OwnershipCheck {
   #lostKeys: readonly CoordinationEntry[] = []
   /** Sessions that other nodes claimed first in a replaced store. Kept until the node resumes: a repeated check would not find them. */
   readonly #notReclaimed = new Set<ClientId>()
+  /** Likewise, the keys that name the wills which the leader took in a replaced store. */
+  readonly #lostWills = new Map<ClientId, CoordinationEntry>()
 
   constructor(components: CheckComponents) {
     this.#components = components
@@ -110,6 +112,9 @@ export class OwnershipCheck {
     }
     this.#lostKeys = []
     peerLeases.reset()
+    const wills = keys.lostWillsOf(nodeId, incarnation)
+    for (const entry of (await store.range(wills)).entries)
+      this.#lostWills.set(entry.key.slice(wills.length), entry)
     const lost = await (presence.mayHaveLost ? this.#reclaimAfterAbsence() : this.#reclaimStored())
     for (const clientId of lost) this.#notReclaimed.add(clientId)
     this.#noteClaimed(current)
@@ -127,9 +132,11 @@ export class OwnershipCheck {
     const { claims, held } = this.#components
     claims.surrender(lost)
     for (const { clientId, isConfirmed } of this.#takenWills) held.willTaken(clientId, isConfirmed)
+    for (const clientId of this.#lostWills.keys()) held.willTaken(clientId, false)
     this.#takenWills = []
     this.#notReclaimed.clear()
-    void this.#deleteLostKeys([...this.#lostKeys])
+    void this.#deleteLostKeys([...this.#lostKeys, ...this.#lostWills.values()])
+    this.#lostWills.clear()
     this.#lostKeys = []
   }
 

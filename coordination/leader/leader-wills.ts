@@ -149,7 +149,7 @@ export class LeaderWills {
 
   /** Returns the write that marks or discards the will, or undefined if the will has to wait. */
   #decide(pass: Pass, entry: CoordinationEntry, record: StoredOwnership | undefined): Decision | undefined {
-    const { keys, timeline, logger } = this.#context
+    const { keys, timeline, logger, liveness } = this.#context
     const { key, value, modRevision } = entry
     const { nodeId, incarnation, atMs } = pass.note
     const compare = [isAtRevision(key, modRevision), isAbsent(keys.member(nodeId, incarnation))]
@@ -160,11 +160,12 @@ export class LeaderWills {
       return discard
     }
     const delayMs = (stored.will?.delaySeconds ?? 0) * 1000
-    const mark = (deadAtMs: number): CoordinationOperation => ({
-      type: 'put',
-      key,
-      value: marked(value, deadAtMs),
-    })
+    const clientId = keys.clientOfWill(key)
+    // In a replaced store, a returning owner cannot otherwise tell a published will from one that the backup lacked.
+    const notice = liveness.mayOwnUnknownSessions(nodeId)
+      ? [put(keys.lostWillsOf(nodeId, incarnation) + clientId, ENDED_BY_LEADER)]
+      : []
+    const mark = (deadAtMs: number): CoordinationOperation[] => [put(key, marked(value, deadAtMs)), ...notice]
 
     if (record?.node !== nodeId || record.incarnation !== incarnation) {
       // The claim that has marked the will gets until the next pass to publish it.
@@ -176,7 +177,7 @@ export class LeaderWills {
       )
         return discard
       const deadAtMs = markedAtMs(value) ?? Math.min(atMs, record?.sinceMs ?? Infinity)
-      return { compare, success: [mark(deadAtMs)], due: { entry, times: { claimedAtMs: 0, deadAtMs } } }
+      return { compare, success: mark(deadAtMs), due: { entry, times: { claimedAtMs: 0, deadAtMs } } }
     }
 
     const dueMs = this.#dueMs(pass.note, stored.dueAtMs, Math.min(delayMs, record.expiry * 1000))
@@ -185,16 +186,11 @@ export class LeaderWills {
       return undefined
     }
     const times = { claimedAtMs: record.sinceMs, deadAtMs: Math.max(atMs, record.sinceMs) }
-    const clientId = keys.clientOfWill(key)
     const session = { key: keys.session(clientId), modRevision: record.modRevision }
     compare.push(isAtRevision(session.key, session.modRevision))
-    if (record.expiry > 0) return { compare, success: [mark(times.deadAtMs)], due: { entry, times } }
-    const lost = {
-      type: 'put',
-      key: keys.lost(nodeId, incarnation, clientId),
-      value: ENDED_BY_LEADER,
-    } as const
-    return { compare, success: [mark(times.deadAtMs), lost], due: { entry, times, record: session } }
+    if (record.expiry > 0) return { compare, success: mark(times.deadAtMs), due: { entry, times } }
+    const lost = put(keys.lost(nodeId, incarnation, clientId), ENDED_BY_LEADER)
+    return { compare, success: [...mark(times.deadAtMs), lost], due: { entry, times, record: session } }
   }
 
   /** A pending failover postpones a delayed will, because its client cannot return meanwhile. */
@@ -269,6 +265,8 @@ export class LeaderWills {
     }
   }
 }
+
+const put = (key: string, value: Uint8Array): CoordinationOperation => ({ type: 'put', key, value })
 
 function deletionOf({ key, modRevision }: Pick<CoordinationEntry, 'key' | 'modRevision'>): Decision {
   return { compare: [isAtRevision(key, modRevision)], success: [{ type: 'delete', key }] }

@@ -95,6 +95,10 @@ export function coordinationKeys(cluster: string) {
     /** Prefix of the sessions taken from one incarnation. The client id follows. */
     lostOf: (nodeId: NodeId, incarnation: Incarnation): string => `${keys.lostOfNode(nodeId)}${incarnation}/`,
 
+    /** Prefix of the wills that the leader took from one incarnation in a replaced store. The client id follows. */
+    lostWillsOf: (nodeId: NodeId, incarnation: Incarnation): string =>
+      `${keys.lostOfNode(nodeId)}${incarnation}-wills/`,
+
     lostOfNode: (nodeId: NodeId): string => `${root}lost/${nodeId}/`,
 
     /** Prefix of the handoff requests to that incarnation from nodes without a link to it (see `session-handoff.ts`). */
