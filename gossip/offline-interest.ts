@@ -90,6 +90,9 @@ export class OfflineInterest {
   ): void {
     const { index } = this.#components
     this.#lastIncarnations = lastIncarnations
+    // A node that is no longer offline may have been removed from the index, which the transfer writes to.
+    if (this.#transfer !== undefined && !lastIncarnations.has(this.#transfer.nodeId))
+      this.#transfer = undefined
     for (const [nodeId, summary] of this.#held) {
       const isRestored = this.#restored.delete(nodeId)
       if (!lastIncarnations.has(nodeId)) {
@@ -198,6 +201,8 @@ export class OfflineInterest {
 
   #onTransferred({ nodeId, from }: Transfer, summary: InterestSummary): void {
     this.#transfer = undefined
+    // A later incarnation or registration may have become known during the transfer.
+    if (!this.#isValid(nodeId, summary)) return this.#components.index.node(nodeId).setKnown(false)
     this.stats.taken++
     this.#components.logger.info('received the interest of an offline node from a peer', {
       event: 'interest.received-from-peer',
