@@ -132,6 +132,7 @@ export class TransferOwner {
 
   close(): void {
     this.#isClosed = true
+    this.#departures.close()
     for (const move of this.#migrations.values()) move.timer.cancel()
     for (const tail of this.#tails.values()) tail.close()
     this.#migrations.clear()

@@ -214,6 +214,8 @@ export interface DepartingSessions {
    * considered this node dead, so its will has not migrated.
    */
   forget(clientId: ClientId, wasTaken?: boolean): void
+  /** Abandons the snapshots that `freeze` is still preparing. Must be called before the store is closed. */
+  close(): void
 }
 
 /** The new owner's side of a session migration. */

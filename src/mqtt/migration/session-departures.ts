@@ -56,6 +56,7 @@ export class SessionDepartures implements DepartingSessions {
    */
   readonly #stillRouted = new WeakSet<Session>()
   #hasLoggedLimit = false
+  #isClosed = false
 
   constructor(services: DepartureServices, components: DepartureComponents) {
     this.#services = services
@@ -95,14 +96,15 @@ export class SessionDepartures implements DepartingSessions {
     return 'frozen'
   }
 
-  /** Runs the waits in order, and stops without calling `done` if the departure is cancelled or replaced meanwhile. */
+  /** Runs the waits in order, and stops without calling `done` if the departure is cancelled or replaced, or `close` is called. */
   #prepareSnapshot(
     session: Session,
     departure: DepartureMark,
     done: (snapshot: SessionSnapshot) => void,
   ): void {
     const { held, commits } = this.#components
-    const isCurrent = (): boolean => session.departure === departure && held.get(session.clientId) === session
+    const isCurrent = (): boolean =>
+      !this.#isClosed && session.departure === departure && held.get(session.clientId) === session
     const waits: ((next: () => void) => void)[] = [
       next => this.#whenRouted(session, next),
       next => this.#whenPublished(session, next),
@@ -115,11 +117,12 @@ export class SessionDepartures implements DepartingSessions {
       if (wait !== undefined) return wait(proceed)
       this.#services.journal.putSession(session.record())
       const snapshot = this.#snapshotOf(session, departure.nextPosition)
-      commits.whenCommitted(() =>
+      commits.whenCommitted(() => {
+        if (!isCurrent()) return
         this.#withPendingForwards(session.clientId, snapshot, whole => {
           if (isCurrent()) done(whole)
-        }),
-      )
+        })
+      })
     }
     proceed()
   }
@@ -298,6 +301,10 @@ export class SessionDepartures implements DepartingSessions {
     if (wasTaken && session.departure.isHandedOver !== true && this.#services.willStorage.mayBeOnlyHere())
       this.#components.wills.report(session, 'lost')
     this.#components.held.end(session)
+  }
+
+  close(): void {
+    this.#isClosed = true
   }
 }
 

@@ -36,6 +36,7 @@ export function plainHolder(
       whenFlushed() {},
       withdraw() {},
       forget() {},
+      close() {},
       ...overrides.departures,
     },
     arrivals: {
