@@ -449,6 +449,50 @@ describe('A subscriber’s last retained write', () => {
         assert.deepEqual(await received(), ['stored', '', 'stored'])
       })
 
+      /** Sends the writes from the reader's queue, in the form that they have after a migration. */
+      async function sendFromRestoredQueue(...entries: RetainedEntry[]): Promise<void> {
+        reader.vanish()
+        await harness.clock.advance(20_000)
+        const session = harness.broker.sessions.held.get('reader') ?? assert.fail()
+        for (const publication of entries) {
+          const queued = { ...withQueuedStamp({ publication, target: undefined }), stamp: undefined }
+          session.deliver(queued, session.subscriptions.get('#') ?? assert.fail())
+        }
+        reader = await harness.connect('reader', PERSISTENT)
+        await received()
+      }
+
+      for (const older of [[''], ['older'], ['oldest', '']])
+        it(`is the stored one after a restored queue has sent it before ${JSON.stringify(older)}`, async () => {
+          const outdated = entriesOf(1, ...older)
+          const [stored] = entriesOf(1, 'stored')
+          if (older[0] === 'older') harness.broker.retained.apply(outdated[0]!)
+          await sendFromRestoredQueue(stored!, ...outdated)
+          await storeThroughAntiEntropy(stored!)
+          assert.deepEqual(await received(), ['stored', ...older, 'stored'])
+        })
+
+      it('is not repeated if a restored queue has already sent a repeat', async () => {
+        const [older, stored] = entriesOf(1, 'older', 'stored')
+        await sendFromRestoredQueue(stored!, older!, repeatOf(stored!) as RetainedEntry)
+        await storeThroughAntiEntropy(stored!)
+        assert.deepEqual(await received(), ['stored', 'older', 'stored'])
+      })
+
+      it('is not repeated because another session’s queue has sent an older one', async () => {
+        const other = await harness.connect('other')
+        await harness.subscribe(other, '#')
+        await harness.clock.advance(1000)
+        const [older, stored] = entriesOf(1, 'older', 'stored')
+        const session = harness.broker.sessions.held.get('other') ?? assert.fail()
+        session.deliver(stored!, session.subscriptions.get('#') ?? assert.fail())
+        await receiveAll(harness, other)
+        await sendFromRestoredQueue(stored!, older!)
+        await storeThroughAntiEntropy(stored!)
+        assert.deepEqual(await received(), ['stored', 'older', 'stored'])
+        assert.deepEqual(payloadsOf(await receiveAll(harness, other)), ['stored'])
+      })
+
       it('is the stored one after an older deletion has been repeated', async () => {
         const [oldest, deletion, stored] = entriesOf(1, 'oldest', '', 'stored')
         await harness.clock.advance(20_000)

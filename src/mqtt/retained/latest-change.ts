@@ -26,7 +26,7 @@ export class LatestChange {
   }
 
   /** True if the write is the last change. It is then its topic's stored one. */
-  is({ stamp }: Publication): boolean {
+  is({ stamp }: Pick<Publication, 'stamp'>): boolean {
     return stamp !== undefined && stamp === this.#stamp
   }
 

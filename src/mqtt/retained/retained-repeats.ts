@@ -24,7 +24,7 @@ import { StoredWrites } from './stored-writes.ts'
 
 /** The delay of a flush round, and the margin for the difference between two nodes' clocks. */
 const FLUSH_DELAY_MS = 1000
-/** Per session. A repeat on a topic that has been evicted is sent even if it is needless. */
+/** Per session. A repeat is sent even if it is needless after an eviction from `#lastSent`, and is lost after one from `#sentEarly`. */
 const SENT_TOPICS_MAX = 1024
 const UNSTORED_TOPICS_MAX = 16_384
 /** For a repeat whose large payload is unreachable. The attempts are limited, because the payload may be permanently lost. */
@@ -53,6 +53,8 @@ export class RetainedRepeats implements RepeatPort {
   readonly #outdated = new Map<Recipient, TopicSet>()
   /** By topic, the write that a session has sent last. Kept until its queue has been sent and its migration tails have ended. */
   readonly #lastSent = new Map<Recipient, Map<string, SentWrite>>()
+  /** By topic, a write that a session has sent before an older one while this member did not know it. It is repeated once it is stored. */
+  readonly #sentEarly = new WeakMap<Recipient, Map<string, RetainedStamp>>()
   /** The sessions that get a topic's stored write once it has been read, and whether each is known to have had it. */
   readonly #due = new Map<string, Map<Recipient, boolean>>()
   /** The calls of `drain` that wait for a read of `#due`. */
@@ -210,7 +212,9 @@ export class RetainedRepeats implements RepeatPort {
     const mayBeLost = (qos === 0 || mayHaveReturned) && (last === undefined || last.isRepeat === true)
     const mayBeMissed = mayBeLost || (last !== undefined && compareStamps(last.stamp, stamp) !== 0)
     const missedAtMs = last?.deliveredAtMs ?? (mayHaveReturned ? Infinity : publishedAtMs)
-    if (mayBeMissed && wasSubscribedAt(match, missedAtMs)) this.#postpone(match.subscriber, topic)
+    const early = this.#sentEarly.get(match.subscriber)
+    const isOwed = compareStamps(early?.get(topic) ?? stamp, stamp) === 0 && early?.delete(topic) === true
+    if (isOwed || (mayBeMissed && wasSubscribedAt(match, missedAtMs))) this.#postpone(match.subscriber, topic)
     this.#awaited.add(topic)
     this.#scheduleFlush()
   }
@@ -231,6 +235,12 @@ export class RetainedRepeats implements RepeatPort {
 
   #noteSent(session: Recipient, { topic, stamp }: RetainedEntry, copy: IdentifiedCopy): void {
     const sent = this.#lastSent.get(session) ?? new Map<string, SentWrite>()
+    const early = this.#sentEarly.get(session)
+    const newest = { topic, stamp: early?.get(topic) ?? sent.get(topic)?.stamp ?? stamp }
+    if (compareStamps(stamp, newest.stamp) < 0 && this.#stored.lacks(newest) && this.#stored.isNew(newest))
+      this.#sentEarly.set(session, (early ?? new Map<string, RetainedStamp>()).set(topic, newest.stamp))
+    else early?.delete(topic)
+    if (early !== undefined) evictOldest(early, SENT_TOPICS_MAX)
     sent.set(topic, { stamp, subscriptionIdentifiers: copy.subscriptionIdentifiers })
     evictOldest(sent, SENT_TOPICS_MAX)
     this.#lastSent.set(session, sent)

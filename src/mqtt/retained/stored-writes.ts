@@ -45,16 +45,16 @@ export class StoredWrites {
     const { topic, stamp } = write
     if (!write.retain || (!isTombstone(write) && this.#retained.hybridClock.ageMs(stamp.time) > AHEAD_MS))
       return
-    if (this.#isNew(write)) this.#keep(write, new Set([session]))
+    if (this.isNew(write)) this.#keep(write, new Set([session]))
     else this.#ahead.get(topic)?.sentBy?.add(session)
   }
 
   /** Call for a current write whose forward no session will get any more. */
   noteFound(write: RetainedEntry): void {
-    if (this.#isNew(write)) this.#keep(write, undefined)
+    if (this.isNew(write)) this.#keep(write, undefined)
   }
 
-  #isNew({ topic, stamp }: RetainedEntry): boolean {
+  isNew({ topic, stamp }: Pick<RetainedEntry, 'topic' | 'stamp'>): boolean {
     const latest = this.latestOf(topic)
     return latest === undefined || compareStamps(stamp, latest.stamp) > 0
   }
@@ -85,7 +85,7 @@ export class StoredWrites {
   }
 
   /** True for a current write that this member has not stored, although it has its own index. One in `#ahead` is not stored. */
-  lacks(write: RetainedEntry): boolean {
+  lacks(write: Pick<RetainedEntry, 'topic' | 'stamp'>): boolean {
     if (this.#retained.latestChange.is(write) || this.#retained.sharing?.view !== undefined) return false
     const stored = this.#retained.entryOf(write.topic)
     return stored === undefined || compareStamps(write.stamp, stored.stamp) > 0
