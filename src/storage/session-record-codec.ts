@@ -38,7 +38,7 @@ import { marksFormat, stringifyMarks, type SessionMarks } from './session-marks.
  *   released message     empty (a QoS 2 delivery after PUBREC)
  *   received identifier  empty, or the message id: incarnation (8), number (8), then a byte 1 if a previous owner received it
  *   known publication    empty (the id of a delivered message is in the key)
- *   will                 flags (1: bit 0 has message expiry), message expiry s (4), delay s (4), publication
+ *   will                 flags (1: bit 0 has message expiry), message expiry s (4), delay s (4), publication with `lostAtMs` as its expiry
  *
  * The client id, the filter, the position and the packet identifier are in the key (session-keys.ts). All decoders throw
  * `GrapevineError` STORE_CORRUPT naming the key.
@@ -276,14 +276,16 @@ export function encodeWill(key: string, will: WillRecord): Uint8Array {
   bytes.writeUInt8(bit(0, messageExpirySeconds !== undefined), 2)
   bytes.writeUInt32BE(messageExpirySeconds ?? 0, 3)
   bytes.writeUInt32BE(delaySeconds, 7)
-  writePublication(bytes, 11, publication)
+  writePublication(bytes, 11, { ...publication, expiresAtMs: will.lostAtMs }) // older releases ignore a will's expiry
   return seal(key, bytes)
 }
 
 export function decodeWill(key: string, record: Uint8Array): WillRecord {
   const bytes = unseal(key, record, 'will', 9 + PUBLICATION_BYTES_MIN)
+  const publication = readPublication(key, bytes, 11)
   return {
-    publication: readPublication(key, bytes, 11),
+    publication: { ...publication, expiresAtMs: undefined },
+    ...(publication.expiresAtMs !== undefined && { lostAtMs: publication.expiresAtMs }),
     messageExpirySeconds: hasBit(bytes.readUInt8(2), 0) ? bytes.readUInt32BE(3) : undefined,
     delaySeconds: bytes.readUInt32BE(7),
   }

@@ -59,10 +59,11 @@ const queued = record({
   target: optional(record({ group: text, filter: text })),
 }).map(({ target, ...rest }) => (target === undefined ? rest : { ...rest, target }))
 const wills = record({
-  publication: publications,
+  publication: publications.map(publication => ({ ...publication, expiresAtMs: undefined })),
   messageExpirySeconds: optional(fc.nat(0xffffffff)),
   delaySeconds: fc.nat(0xffffffff),
-})
+  lostAtMs: optional(integer),
+}).map(({ lostAtMs, ...rest }) => (lostAtMs === undefined ? rest : { ...rest, lostAtMs }))
 
 describe('session record codec', () => {
   it('round-trips sessions', () => {

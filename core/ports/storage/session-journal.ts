@@ -171,6 +171,8 @@ export interface WillRecord {
   readonly publication: Publication
   readonly messageExpirySeconds: number | undefined
   readonly delaySeconds: number
+  /** The cluster time to which a lost session's will is backdated (PROTOCOL 11.7). Only the journal stores it. */
+  readonly lostAtMs?: number | undefined
   /** Set only in the coordination store, so that the leader can apply the current ACL. Elsewhere the session has the identity. */
   readonly identity?: StoredIdentity | undefined
 }

@@ -4,7 +4,7 @@
  * A will is *unsettled* from the time it is due until its publication is confirmed. Invariant: meanwhile it stays stored, and its client id
  * is neither served, released nor handed over (`whenSettled`). It therefore survives this node, and precedes the client's later messages.
  */
-import { timeOfWallMs } from '../../../core/hybrid-clock.ts'
+import { timeOfWallMs, wallMsOf } from '../../../core/hybrid-clock.ts'
 import type { ClientId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import { oncePerTurn } from '../../../core/once-per-turn.ts'
@@ -63,7 +63,7 @@ export class Wills {
   #isSuspended = false
   readonly #publishSoon: () => void
   /** When this node last served clients. A connection that it finds closed after a restart or suspension counts as lost at that time. */
-  #lastServed: EndBounds = { earliest: 0, latest: 0 }
+  #lastServed: EndBounds & { readonly needsClusterTime?: boolean } = { earliest: 0, latest: 0 }
   /** The unconfirmed wills that waited for their turn. */
   readonly #paced = new Set<Session>()
   /** When the previous incarnation ended. */
@@ -128,7 +128,10 @@ export class Wills {
       this.#delayed.set(session, this.#services.clock.schedule(leftMs, onElapsed))
       this.store(session)
     } else if (next === 'due') {
-      if (leftMs > 0) this.#save(session, { ...will, delaySeconds: 0 }) // so that it stays due after a crash
+      // After a crash the will must stay due and keep its time, because the next incarnation knows only when this one ended.
+      const isDated = event === 'lost' && this.#lastServed.needsClusterTime !== true
+      const lostAtMs = will.lostAtMs ?? (isDated ? wallMsOf(this.#lastServed.earliest) : undefined)
+      if (leftMs > 0 || isDated) this.#save(session, { ...will, delaySeconds: 0, lostAtMs })
       this.#enqueue(session, event)
     } else if (next === 'unconfirmed') {
       this.#unconfirmed.add(session)
@@ -195,6 +198,7 @@ export class Wills {
     const aliveAtMs = (): number => (retainedAtMs > 0 ? retainedAtMs + 1 : timeline.stoppedAtWallMs)
     // The bounds are calculated when a will is published, because the node learns the cluster time only after joining.
     this.#lastServed = this.#previousEnd = {
+      needsClusterTime: retainedAtMs === 0,
       get earliest() {
         return timeOfWallMs(aliveAtMs())
       },
@@ -294,6 +298,8 @@ export class Wills {
 
   /** Returns the time that a will which becomes due now belongs to, or undefined if it can be published at once. */
   #endBoundsOf(session: Session, event: WillEvent): EndBounds | undefined {
+    const lostAt = session.will?.lostAtMs && timeOfWallMs(session.will.lostAtMs)
+    if (lostAt !== undefined) return { earliest: lostAt, latest: lostAt }
     if (event === 'lost') return startOf(this.#lastServed) // the client may have connected elsewhere at any time since
     if (!this.#isServing) return this.#lastServed
     const { hybridClock, incarnation } = this.#services.retained
