@@ -125,6 +125,12 @@ export class AppliedTracker {
     else this.#begin(wait, sequence)
   }
 
+  /** Times out all barriers now, while their callbacks can still write to the journal. */
+  stop(): void {
+    this.#unnumbered = []
+    for (const waits of Object.values(this.#waits)) for (const wait of waits) this.#end(wait, false)
+  }
+
   /** Call when a barrier begins or a peer's delta arrives. That is concurrent activity if a barrier is pending, or above the gossip rate. */
   noteActivity(isAboveRate = false): void {
     const { settled, quorum, all } = this.#waits

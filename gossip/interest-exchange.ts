@@ -298,7 +298,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     for (const { digests } of this.#members.values()) digests.stop()
     this.feeds.stop()
     this.#local.stop()
-    this.#tracker.numberWaits(this.#local.sequence + 1) // the pending batch is never sent, so its barriers time out
+    this.#tracker.stop()
     this.#reports.stop()
     this.relay.stop()
     for (const nodeId of this.#members.keys()) this.#sender.cancel(nodeId)

@@ -18,23 +18,24 @@ describe('A node that is leaving the cluster', () => {
     assert.ok(brokerOf(world.node('node-1')).coordinator.ownership.transfer.asks.retry > 0)
   })
 
-  it('abandons a migration whose wait ends after the store has closed', async () => {
-    const world = await ClusterWorld.start(1)
-    const device = await world.connect('device', 'node-0')
-    device.disableReconnect()
-    const { broker: owner, main } = world.node('node-0').process ?? assert.fail('node-0 is down')
-    // The snapshot waits until node-2 has confirmed the new route, or for two seconds.
-    world.conditions.slow('node-2', 'node-0', 3000)
-    device.subscribe({ filter: 'commands', qos: 1, barrier: 'settled' })
-    await world.clock.advance(50)
-    world.client('device', 'node-1').connect()
-    await advanceUntil(world, () => owner.mqtt.sessions.held.leaving().length > 0)
-    await resultOf(world, owner.stop())
-    await resultOf(world, main.store.close())
-    await world.clock.advance(3000)
+  for (const barrier of ['settled', 'all'] as const)
+    it(`abandons a migration and a SUBSCRIBE that still wait for routes (${barrier})`, async () => {
+      const world = await ClusterWorld.start(1)
+      const device = await world.connect('device', 'node-0')
+      device.disableReconnect()
+      const { broker: owner, main } = world.node('node-0').process ?? assert.fail('node-0 is down')
+      // The snapshot waits until node-2 has confirmed the new route, or for two seconds.
+      world.conditions.slow('node-2', 'node-0', 3000)
+      device.subscribe({ filter: 'commands', qos: 1, barrier })
+      await world.clock.advance(50)
+      world.client('device', 'node-1').connect()
+      await advanceUntil(world, () => owner.mqtt.sessions.held.leaving().length > 0)
+      await resultOf(world, owner.stop())
+      await resultOf(world, main.store.close())
+      await world.clock.advance(3000)
 
-    assert.deepEqual(world.uncaughtErrors, [])
-  })
+      assert.deepEqual(world.uncaughtErrors, [])
+    })
 
   it('does not read its outboxes for a migration that is committed while the store closes', async () => {
     const world = await ClusterWorld.start(1, { nodes: 2 })
