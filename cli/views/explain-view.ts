@@ -12,28 +12,14 @@ export function renderExplanation(view: ExplanationView, nowMs: number): string 
     '',
     ...(view.hook === true ? ['the onPublish hook, which may change or stop it', ''] : []),
     ...ruleLines(view),
-  ]
-  lines.push(`clients of ${nodeId}: ${local.total}`)
-  lines.push(
-    ...indentedTable(
-      local.clients.map(client => [
-        printableName(client.clientId),
-        `QoS ${client.qos}`,
-        client.filters.map(printableName).join(', '),
-        client.denied
-          ? 'not delivered: denied by the ACL'
-          : client.skipped
-            ? 'not delivered: its own message (No Local)'
-            : client.noLocal
-              ? 'No Local'
-              : '',
-      ]),
-    ),
+    `clients of ${nodeId}: ${local.total}`,
+    ...indentedTable(local.clients.map(clientRow)),
     ...rest(local.clients.length, local.total),
-  )
-  lines.push('', `other nodes: ${nodes.total} of ${nodes.total + nodesLeftOut}`)
-  for (const node of nodes.list) lines.push(...nodeLines(node))
-  lines.push(...rest(nodes.list.length, nodes.total))
+    '',
+    `other nodes: ${nodes.total} of ${nodes.total + nodesLeftOut}`,
+    ...nodes.list.flatMap(nodeLines),
+    ...rest(nodes.list.length, nodes.total),
+  ]
   if (groups.total > 0) lines.push('', `one member of each shared subscription: ${groups.total}`)
   for (const group of groups.list) {
     const members = group.members.map(
@@ -85,6 +71,17 @@ function ruleLines({ topic, routedTopic = topic, rules = [] }: ExplanationView):
     ...(routedTopic === topic ? [] : [`  the topic is rewritten to ${printableName(routedTopic)}`]),
     '',
   ]
+}
+
+function clientRow(client: ExplanationView['local']['clients'][number]): string[] {
+  const row = [
+    printableName(client.clientId),
+    `QoS ${client.qos}`,
+    client.filters.map(printableName).join(', '),
+  ]
+  if (client.denied) return [...row, 'not delivered: denied by the ACL']
+  if (client.skipped) return [...row, 'not delivered: its own message (No Local)']
+  return [...row, client.noLocal ? 'No Local' : '']
 }
 
 function nodeLines(node: NodeView): string[] {

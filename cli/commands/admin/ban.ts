@@ -51,13 +51,13 @@ export const banCommand = defineCommand({
       return
     }
     const seconds = argv.for === undefined ? undefined : secondsOf(argv.for)
-    const answer = argv.lift
-      ? await client.call(banOps.lift, target)
-      : await client.call(banOps.add, { ...target, seconds })
-    const outcome = argv.lift
-      ? 'is no longer banned'
-      : `is banned${argv.for === undefined ? '' : ` for ${argv.for}`}`
-    printResult(argv, answer, () => `${describe(target)} ${outcome}`)
+    if (argv.lift) {
+      const answer = await client.call(banOps.lift, target)
+      return printResult(argv, answer, () => `${describe(target)} is no longer banned`)
+    }
+    const answer = await client.call(banOps.add, { ...target, seconds })
+    const period = argv.for === undefined ? '' : ` for ${argv.for}`
+    printResult(argv, answer, () => `${describe(target)} is banned${period}`)
   },
 })
 

@@ -15,6 +15,7 @@ import { printResult, setExitCode } from '../../io.ts'
 import { previewMapping, renderPreviews } from './connector-preview.ts'
 
 type ConnectorsArguments = ArgumentsOf<typeof connectorsCommand>
+type TestResult = ConnectorTestView & { readonly name: string }
 
 export const connectorsCommand = defineCommand({
   command: 'connectors [action] [name]',
@@ -56,46 +57,21 @@ export const connectorsCommand = defineCommand({
     if (action === 'cancel') return cancel(client, argv)
     if (argv.topic !== undefined) return preview(client, argv, argv.topic)
     if (action === 'apply')
-      return printResult(argv, await apply(client, argv), all =>
-        all
-          .map(({ outcome, connector }) => `${connector.name}: ${outcome}, revision ${connector.revision}`)
-          .join('\n'),
-      )
+      return printResult(argv, await apply(client, argv), all => all.map(appliedLine).join('\n'))
     if (argv.revision !== undefined) throw new UsageError('--revision is only for connectors apply')
     if (action === 'test') {
       const results = await test(client, argv)
       if (results.some(({ ok }) => !ok)) setExitCode(1)
-      return printResult(argv, results, all =>
-        all
-          .map(
-            one =>
-              `${one.name}: ${one.ok ? 'connected' : 'failed'} from ${one.nodeId}${one.ok ? '' : `: ${one.error}`}`,
-          )
-          .join('\n'),
-      )
+      return printResult(argv, results, all => all.map(testLine).join('\n'))
     }
     if (argv.file !== undefined) throw new UsageError('--file is only for connectors apply and test')
     if (action === 'list') return printResult(argv, await client.call(connectorOps.list), renderConnectors)
     if (name === undefined) throw new UsageError(`connectors ${action} needs the name of a connector`)
-    if (action === 'show') printResult(argv, await client.call(connectorOps.show, { name }), renderConnector)
-    else if (action === 'delete')
-      printResult(
-        argv,
-        await client.call(connectorOps.delete, { name }),
-        () => `deleted connector ${name} and its backlog`,
-      )
-    else {
-      const view = await client.call(connectorOps.resync, { name })
-      if (view.partitions === 0 || view.missed !== undefined) setExitCode(1)
-      printResult(argv, view, ({ partitions, missed }) =>
-        partitions === 0
-          ? `nothing was started: ${name} is not a running bridge or link, or its nodes are unreachable`
-          : `resending the retained messages of ${name}; partitions: ${partitions}` +
-            (missed === undefined
-              ? ''
-              : `; not started: ${missed}, so run the command again when all nodes are reachable`),
-      )
-    }
+    if (action === 'resync') return resync(client, argv, name)
+    if (action === 'show')
+      return printResult(argv, await client.call(connectorOps.show, { name }), renderConnector)
+    const view = await client.call(connectorOps.delete, { name })
+    printResult(argv, view, () => `deleted connector ${name} and its backlog`)
   },
 })
 
@@ -134,6 +110,25 @@ async function apply(
   return applied
 }
 
+function appliedLine({ outcome, connector }: AppliedView): string {
+  return `${connector.name}: ${outcome}, revision ${connector.revision}`
+}
+
+async function resync(client: AdminClient, argv: ConnectorsArguments, name: string): Promise<void> {
+  const view = await client.call(connectorOps.resync, { name })
+  const { partitions, missed } = view
+  if (partitions === 0 || missed !== undefined) setExitCode(1)
+  const remark =
+    missed === undefined
+      ? ''
+      : `; not started: ${missed}, so run the command again when all nodes are reachable`
+  printResult(argv, view, () =>
+    partitions === 0
+      ? `nothing was started: ${name} is not a running bridge or link, or its nodes are unreachable`
+      : `resending the retained messages of ${name}; partitions: ${partitions}${remark}`,
+  )
+}
+
 async function cancel(client: AdminClient, argv: ConnectorsArguments): Promise<void> {
   const { name, topic: filter } = argv
   if (name === undefined || filter === undefined)
@@ -159,10 +154,7 @@ async function preview(client: AdminClient, argv: ConnectorsArguments, topic: st
   printResult(argv, previews, renderPreviews)
 }
 
-async function test(
-  client: AdminClient,
-  { file, name }: ConnectorsArguments,
-): Promise<(ConnectorTestView & { readonly name: string })[]> {
+async function test(client: AdminClient, { file, name }: ConnectorsArguments): Promise<TestResult[]> {
   const run = async (name: string, definition?: { type: string }) => ({
     name,
     ...(await client.call(connectorOps.test, { name, definition })),
@@ -170,4 +162,8 @@ async function test(
   if (file !== undefined) return Promise.all((await definitionsOf(file, name)).map(one => run(one.name, one)))
   if (name === undefined) throw new UsageError('connectors test needs the name of a connector, or --file')
   return [await run(name)]
+}
+
+function testLine({ name, ok, nodeId, error }: TestResult): string {
+  return ok ? `${name}: connected from ${nodeId}` : `${name}: failed from ${nodeId}: ${error}`
 }

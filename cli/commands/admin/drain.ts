@@ -31,26 +31,18 @@ export const drainCommand = defineCommand({
     const client = argv.node === undefined ? any : await clientOf(any, argv.node)
     const status = argv.cancel
       ? await client.call(drainOps.cancel)
-      : await untilDrained(
-          client,
-          await client.call(drainOps.start, { ratePerSecond, force: argv.force }),
-          argv.force,
-        )
+      : await drain(client, ratePerSecond, argv.force)
     printResult(argv, status, renderDrain)
     if (argv.cancel && status.silent !== undefined) setExitCode(1)
   },
 })
 
 /**
- * Polls until the drain ends. Returns early on Ctrl-C, or after waiting `STALL_TIMEOUT_MS` for a node that can take sessions; the drain
- * then continues.
+ * Starts the drain and polls until it ends. Returns early on Ctrl-C, or after waiting `STALL_TIMEOUT_MS` for a node that can take
+ * sessions; the drain then continues.
  */
-async function untilDrained(
-  client: AdminClient,
-  started: DrainStatusView,
-  isForced: boolean,
-): Promise<DrainStatusView> {
-  let status = started
+async function drain(client: AdminClient, ratePerSecond: number, force: boolean): Promise<DrainStatusView> {
+  let status = await client.call(drainOps.start, { ratePerSecond, force })
   let movingAtMs = performance.now()
   const isStuck = (): boolean => performance.now() - movingAtMs >= STALL_TIMEOUT_MS
   await pollWithProgress(() => renderDrainProgress(status), {
@@ -58,7 +50,7 @@ async function untilDrained(
     isDone: () => status.state !== 'draining' || isStuck(),
     poll: async () => {
       status = await client.call(drainOps.show)
-      if (status.targets.length > 0 || (isForced && status.connections > 0)) movingAtMs = performance.now()
+      if (status.targets.length > 0 || (force && status.connections > 0)) movingAtMs = performance.now()
     },
   })
   if (status.state === 'draining') {

@@ -79,10 +79,7 @@ export const queuesCommand = defineCommand({
   handler: async argv => {
     const client = adminClient(argv)
     const { action, name } = argv
-    if (action === 'list') {
-      printResult(argv, await client.call(queueOps.list), renderQueues)
-      return
-    }
+    if (action === 'list') return printResult(argv, await client.call(queueOps.list), renderQueues)
     if (name === undefined) throw new UsageError(`queues ${action} needs the name of a queue`)
     if (action === 'create') {
       printChanged(argv, await client.call(queueOps.create, { name, ...optionsOf({ ...argv }, undefined) }))

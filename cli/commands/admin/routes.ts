@@ -32,12 +32,9 @@ export const routesCommand = defineCommand({
       if (isTooLongForQuery(filter)) throw new UsageError('the filter is too long for the admin API')
       const view = await client.call(routingOps.holders, { filter })
       const holders = view.holders.filter(({ nodeId }) => argv.node === undefined || nodeId === argv.node)
-      const shown = { ...view, holders }
-      printResult(argv, shown, renderHolders)
-      return
+      return printResult(argv, { ...view, holders }, renderHolders)
     }
-    const routes = await list(client, argv)
-    printResult(argv, routes, renderRoutes)
+    printResult(argv, await list(client, argv), renderRoutes)
   },
 })
 

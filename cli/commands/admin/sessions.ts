@@ -55,15 +55,12 @@ export const sessionsCommand = defineCommand({
     if (argv.subscribe !== undefined)
       return printResult(argv, await subscribe(client, id, argv.subscribe, argv), renderSubscribed)
     if (argv.qos !== undefined) throw new UsageError('--qos needs --subscribe')
-    if (argv.delete || argv.unsubscribe !== undefined) {
-      printResult(argv, await remove(client, id, argv), view => renderRemoval(view, argv.unsubscribe))
-      return
-    }
+    if (argv.delete || argv.unsubscribe !== undefined)
+      return printResult(argv, await remove(client, id, argv), view => renderRemoval(view, argv.unsubscribe))
     if (argv['dry-run']) throw new UsageError('--dry-run needs --delete or --unsubscribe')
     if (id !== undefined) {
       const { details, remark } = await lookUp(client, id)
-      printResult(argv, details, () => renderSession(details, remark, Date.now()))
-      return
+      return printResult(argv, details, (view, nowMs) => renderSession(view, remark, nowMs))
     }
     if (argv.connected && argv.disconnected) {
       throw new UsageError(
@@ -124,10 +121,9 @@ function remove(
     throw new UsageError(
       '--delete and --unsubscribe take one client id and no listing options; example: grapevine sessions sensor-7 --delete',
     )
-  const removal = { clientId, dryRun }
   return filter === undefined
-    ? client.call(sessionOps.delete, removal)
-    : client.call(sessionOps.unsubscribe, { ...removal, filter })
+    ? client.call(sessionOps.delete, { clientId, dryRun })
+    : client.call(sessionOps.unsubscribe, { clientId, dryRun, filter })
 }
 
 /**
