@@ -57,9 +57,7 @@ export async function runNode(
   const node = first
   events.onListening(node)
   const ready = node.whenReady().then(
-    () => {
-      events.onReady()
-    },
+    () => events.onReady(),
     // The node stopped before it was ready; `node.stopped` has the reason.
     () => undefined,
   )

@@ -82,11 +82,8 @@ export const benchCommand = defineCommand({
           'bench age runs alone, and takes only --duration, --devices, --json, --html and --svg',
         )
       const { planAge, executeAge } = await import('../../bench/age/age-command.ts')
-      const plan = planAge(duration ?? '1h', wholeNumber('devices', argv.devices ?? '120', 10, 10_000), {
-        json,
-        html,
-        svg,
-      })
+      const devices = wholeNumber('devices', argv.devices ?? '120', 10, 10_000)
+      const plan = planAge(duration ?? '1h', devices, { json, html, svg })
       if ('mistake' in plan) throw new UsageError(plan.mistake)
       process.exitCode = (await executeAge(plan, output, untilInterrupted(new Error('stopped')))) ? 0 : 1
       return
@@ -94,11 +91,8 @@ export const benchCommand = defineCommand({
     if ((duration ?? svg) !== undefined)
       throw new UsageError('--duration and --svg apply only to grapevine bench age')
     if (scenarios.includes('fleet')) {
-      const { sessions, nodes, devices, rate, topics, workers } = argv
-      if (
-        scenarios.length > 1 ||
-        [html, devices, rate, topics, workers, mload].some(flag => flag !== undefined)
-      )
+      const others = [html, argv.devices, argv.rate, argv.topics, argv.workers, mload]
+      if (scenarios.length > 1 || others.some(flag => flag !== undefined))
         throw new UsageError(
           'bench fleet runs alone, and takes only --sessions, --nodes, --events and --json',
         )
@@ -106,8 +100,8 @@ export const benchCommand = defineCommand({
       const parsed = events === undefined ? outages : parseFleetEvents(events)
       if ('mistake' in parsed) throw new UsageError(parsed.mistake)
       const plan = {
-        sessions: wholeNumber('sessions', sessions ?? FLEET_SESSIONS, 100, 10_000_000),
-        nodes: wholeNumber('nodes', nodes ?? '3', 3, 20),
+        sessions: wholeNumber('sessions', argv.sessions ?? FLEET_SESSIONS, 100, 10_000_000),
+        nodes: wholeNumber('nodes', argv.nodes ?? '3', 3, 20),
         events: parsed,
       }
       process.exitCode = (await benchFleet(plan, json, untilInterrupted(new Error('stopped')))) ? 0 : 1

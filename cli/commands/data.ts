@@ -92,15 +92,10 @@ export const restoreCommand = defineCommand({
       ...report.connectors.map(({ name, type }) => `  connector ${name} (${type})`),
       ...config.webhooks.map(({ name }) => `  webhook ${name}`),
     ]
-    if (argv.trial)
-      print(['this is a trial: all connectors and webhooks stay stopped', ...senders].join('\n'))
-    else if (senders.length > 0)
-      print(
-        [
-          'these will start with the node; to only try the backup, restore it with --trial instead',
-          ...senders,
-        ].join('\n'),
-      )
+    const heading = argv.trial
+      ? 'this is a trial: all connectors and webhooks stay stopped'
+      : 'these will start with the node; to only try the backup, restore it with --trial instead'
+    if (argv.trial || senders.length > 0) print([heading, ...senders].join('\n'))
     if (isDirectory) print(nextStep(report.remaining, argv.file))
   },
 })

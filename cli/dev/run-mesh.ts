@@ -124,10 +124,7 @@ class MeshRun {
     let held: Map<string, NodeEndpoints> | undefined = new Map()
     const onListening = (node: NodeEndpoints): void => {
       if (this.#isStopping) return
-      if (held === undefined) {
-        print(nodeLine(node))
-        return
-      }
+      if (held === undefined) return print(nodeLine(node))
       held.set(node.nodeId, node)
       if (held.size < configs.length) return
       for (const config of configs) print(nodeLine(held.get(config.node.id) ?? node))

@@ -152,7 +152,9 @@ function withAbsolutePaths(flags: SetupOptions['flags']): SetupOptions['flags'] 
 /** Returns the bind address for `host`. Refuses the host of another machine, whose etcd member this node would otherwise replace. */
 async function listenHost(nodeId: string, host: string): Promise<string> {
   const addresses = (await lookup(host, { all: true }).catch(() => [])).map(({ address }) => address)
-  if (!(await Promise.all(addresses.map(isLocal))).includes(true))
+  const binds = await Promise.allSettled(addresses.map(address => reservePort(address, 0)))
+  const isLocal = binds.some(({ status }) => status === 'fulfilled')
+  if (!isLocal)
     throw new GrapevineError(
       'ADDRESS_UNAVAILABLE',
       `${host}, the host of ${nodeId}, ${addresses.length === 0 ? 'cannot be resolved' : 'is not this machine (behind NAT, use the private address)'}; ` +
@@ -160,11 +162,4 @@ async function listenHost(nodeId: string, host: string): Promise<string> {
     )
   const bound = bindHost({ host })
   return bound === host || addresses.some(isIPv4) ? bound : '::'
-}
-
-function isLocal(address: string): Promise<boolean> {
-  return reservePort(address, 0).then(
-    () => true,
-    () => false,
-  )
 }

@@ -12,16 +12,12 @@ export function parameterOptions(
   flagOf: (name: string) => string,
   derivedDefaults: Readonly<Record<string, string>> = {},
 ): Record<string, Options> {
-  const options = Object.entries(parameters).map(([name, { value, describe }]) => {
-    const option: Options = {
-      ...TEXT,
-      group,
-      describe,
-      defaultDescription: derivedDefaults[flagOf(name)] ?? String(value),
-    }
-    return [flagOf(name), option] as const
-  })
-  return Object.fromEntries(options)
+  const options: Record<string, Options> = {}
+  for (const [name, { value, describe }] of Object.entries(parameters)) {
+    const flag = flagOf(name)
+    options[flag] = { ...TEXT, group, describe, defaultDescription: derivedDefaults[flag] ?? String(value) }
+  }
+  return options
 }
 
 export function givenFlags(argv: Readonly<Record<string, unknown>>): ReadonlyMap<string, string> {
