@@ -158,12 +158,8 @@ export class SendWindow {
     }
     // A probe must not wait, so it may exceed the rate limit.
     if (!this.#ports.takeToken() && probe === undefined) return undefined
-    return this.#start(
-      [entry],
-      nowMs,
-      true,
-      probe?.isRecheck === true ? this.#limit.shortTimeoutMs : undefined,
-    )
+    const shortTimeoutMs = probe?.isRecheck === true ? this.#limit.shortTimeoutMs : undefined
+    return this.#start([entry], nowMs, true, shortTimeoutMs)
   }
 
   /** Applies a batch's result: settles the accepted and the finally rejected messages, and keeps the rest for another attempt. */

@@ -175,11 +175,8 @@ export class Sender {
       if (this.#state === 'connecting') this.#state = 'connected'
       this.#schedule()
     } catch (error) {
-      this.#disconnect(
-        connection,
-        errorMessage(error),
-        (error as Partial<SendFailure> | undefined)?.retryAfterMs,
-      )
+      const retryAfterMs = (error as Partial<SendFailure> | undefined)?.retryAfterMs
+      this.#disconnect(connection, errorMessage(error), retryAfterMs)
     }
   }
 

@@ -103,11 +103,8 @@ export class KafkaCluster {
 
   async #refresh(): Promise<void> {
     const { seeds, timeoutMs } = this.#options
-    const known = [
-      ...new Map(
-        [...seeds, ...this.#brokers].map(broker => [`${broker.host}:${broker.port}`, broker]),
-      ).values(),
-    ]
+    const byAddress = new Map([...seeds, ...this.#brokers].map(one => [`${one.host}:${one.port}`, one]))
+    const known = [...byAddress.values()]
     // Start with another broker each time: one that is cut off from the controller keeps answering with outdated leaders.
     const first = this.#refreshCount++ % known.length
     const hedgeMs = Math.min(HEDGE_MS_MAX, timeoutMs / 2 / known.length)

@@ -44,6 +44,7 @@ function encodeBatch(records: KafkaRecord[], sequence: number, options: Options)
   const { compressSync, bitmask } = kafka.compressionsAlgorithms[options.compression ?? 'none']
   const times = records.map(({ timestamp }) => Number(timestamp))
   const [firstMs = 0] = times
+  const deltasMs = times.map(ms => ms - firstMs)
   const checked = Writer.create()
     .appendInt16(bitmask)
     .appendInt32(records.length - 1)
@@ -53,14 +54,7 @@ function encodeBatch(records: KafkaRecord[], sequence: number, options: Options)
     .appendInt16(options.producerEpoch ?? 0)
     .appendInt32(sequence)
     .appendInt32(records.length)
-    .append(
-      compressSync(
-        encodeRecords(
-          records,
-          times.map(ms => ms - firstMs),
-        ),
-      ),
-    )
+    .append(compressSync(encodeRecords(records, deltasMs)))
   const leaderEpoch = 0
   const batch = Writer.create()
     .appendInt32(leaderEpoch)

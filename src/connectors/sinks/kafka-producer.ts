@@ -96,11 +96,10 @@ export class KafkaProducer {
       const known = result ?? failures.get(partition) ?? (running && unavailable(running))
       if (known !== undefined) return known
       let write = writes.get(partition)
-      if (write === undefined)
-        writes.set(
-          partition,
-          (write = { partition, records: [], resets: 0, isRestamped: false, isInBackground: false }),
-        )
+      if (write === undefined) {
+        write = { partition, records: [], resets: 0, isRestamped: false, isInBackground: false }
+        writes.set(partition, write)
+      }
       write.records.push(record)
       return write
     })

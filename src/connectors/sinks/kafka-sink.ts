@@ -59,17 +59,12 @@ export async function open(
 
 async function openProducer(sink: KafkaSink, topic: string, context: DriverContext): Promise<KafkaProducer> {
   const { compression, timeoutMs } = sink
-  const cluster = new KafkaCluster(
-    { ...(await connectionOptions(sink, context)), topic, timeoutMs },
-    context.clock,
-  )
+  const connection = await connectionOptions(sink, context)
+  const cluster = new KafkaCluster({ ...connection, topic, timeoutMs }, context.clock)
   try {
     await cluster.refresh()
-    return new KafkaProducer(
-      cluster,
-      { ...(await cluster.initProducer()), topic, compression, timeoutMs },
-      context,
-    )
+    const identity = await cluster.initProducer()
+    return new KafkaProducer(cluster, { ...identity, topic, compression, timeoutMs }, context)
   } catch (error) {
     cluster.close()
     throw new Error(describeError(error, topic), { cause: error })

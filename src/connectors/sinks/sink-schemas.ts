@@ -145,7 +145,7 @@ export const httpSchema = z.strictObject({
     .describe('URL that receives the messages in POST requests'),
   secretFile: secretFile.optional().describe('file with the key that signs requests, as for webhooks'),
   authorizationFile: secretFile.optional().describe('file with the value of the Authorization header'),
-  tls: tlsFiles.optional(),
+  tls,
   headers: headerMap(z.string().regex(HEADER_VALUE, 'expected printable ASCII characters'))
     .optional()
     .describe('additional request headers, by name; secrets belong in headerFiles'),

@@ -158,20 +158,17 @@ const bridgeSchema = z
   })
   .superRefine((bridge, context) => {
     checkRemote(bridge, context)
+    const derived = outboundFilters(bridge.topics)
     const refuse = (key: string, message: string): void =>
       context.addIssue({ code: 'custom', path: [key], message })
     if (bridge.partitions > 1 && bridge.topics.some(({ direction }) => direction !== 'out'))
       refuse('partitions', 'a bridge with inbound topics has one partition')
-    if (
-      bridge.topics.some(({ direction }) => direction === 'both') ||
-      outboundFilters(bridge.topics).length === 0
-    )
+    if (bridge.topics.some(({ direction }) => direction === 'both') || derived.length === 0)
       for (const key of ['where', 'payload'] as const)
         if (bridge[key] !== undefined) refuse(key, 'needs a topic with the direction out, and none with both')
     const { notifications, clientId = bridge.name } = bridge
     if (notifications && notifications.topic === undefined && !isStateTopic(bridgeStateTopic(clientId)))
       refuse('notifications', 'a clientId with /, + or # cannot be part of the default topic; set topic')
-    const derived = outboundFilters(bridge.topics)
     if (bridge.filters.some(filter => !derived.includes(filter)))
       refuse('filters', 'a bridge derives its filters from topics; remove this key')
   })
