@@ -80,13 +80,8 @@ export class EtcdProcess {
     this.#clock = clock
     this.#logger = logger
     // Before 3.6, etcd keeps ten times as many Raft entries in memory. Unlike a flag, a variable is ignored once etcd drops it.
-    const child = spawnGuarded(
-      command,
-      { ...etcdEnvironment(), ETCD_SNAPSHOT_COUNT: '10000' },
-      'pipe',
-      0,
-      cwd,
-    )
+    const env = { ...etcdEnvironment(), ETCD_SNAPSHOT_COUNT: '10000' }
+    const child = spawnGuarded(command, env, 'pipe', 0, cwd)
     this.#child = child
     this.exited = new Promise(resolve => {
       child.once('error', error => resolve(error.message))

@@ -23,7 +23,7 @@ export async function submitRequest(config: NodeConfig, request: MemberRequest, 
   const directory = new MemberDirectory(config)
   await directory.open()
   const refusal = await withSurvey(config, clock, survey => refusalOf(request, survey, self, directory))
-  if (refusal !== undefined) throw new GrapevineError('CLUSTER_CONFLICT', refusal)
+  if (refusal !== undefined) throw conflict(refusal)
   await directory.saveRequest(request)
 }
 
@@ -59,21 +59,13 @@ export function removeMember(config: NodeConfig, nodeId: string, clock: Clock): 
     if (cluster === undefined) throw new GrapevineError('ETCD_UNREACHABLE', NO_QUORUM)
     const { memberId } = statusOf(survey).members.find(status => status.nodeId === nodeId) ?? {}
     const member = cluster.members.find(candidate => hexId(candidate) === memberId)
-    if (member === undefined)
-      throw new GrapevineError(
-        'CLUSTER_CONFLICT',
-        `${nodeId} is not an etcd member; see "grapevine etcd status"`,
-      )
+    if (member === undefined) throw conflict(`${nodeId} is not an etcd member; see "grapevine etcd status"`)
     if (isResponding(survey, member))
-      throw new GrapevineError(
-        'CLUSTER_CONFLICT',
+      throw conflict(
         `the etcd member of ${nodeId} is running and would join again; stop that node, or restart it with a list of voters that omits it`,
       )
     await admin.remove(cluster.url, member.id).catch((error: unknown) => {
-      throw new GrapevineError(
-        'CLUSTER_CONFLICT',
-        `etcd did not confirm the removal (${faultReason(error)}); retry`,
-      )
+      throw conflict(`etcd did not confirm the removal (${faultReason(error)}); retry`)
     })
   })
 }
@@ -99,4 +91,8 @@ async function withSurvey<T>(
   } finally {
     admin.close()
   }
+}
+
+function conflict(message: string): GrapevineError {
+  return new GrapevineError('CLUSTER_CONFLICT', message)
 }

@@ -55,11 +55,8 @@ export function surveyWithAuthority(
   voters: readonly Voter[],
   clock: Clock,
 ): Promise<Survey> {
-  const { cert, key } = issueCertificate(
-    authority,
-    { subject: 'join', hosts: [], isClient: true },
-    clock.wallNow(),
-  )
+  const request = { subject: 'join', hosts: [], isClient: true }
+  const { cert, key } = issueCertificate(authority, request, clock.wallNow())
   const tls = {
     rootCertificate: Buffer.from(authority.cert),
     certChain: Buffer.from(cert),
