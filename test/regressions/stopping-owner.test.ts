@@ -44,7 +44,9 @@ describe('A node that is leaving the cluster', () => {
     const { broker: owner, main } = world.node('node-0').process ?? assert.fail('node-0 is down')
     const { volume } = world.node('node-0').disk
     let readCount = 0
-    owner.forwarder.pendingForwardsOf = () => void readCount++
+    owner.forwarder.pendingForwardsOf = () => {
+      readCount++
+    }
     volume.hang()
     world.client('device', 'node-1').connect()
     await advanceUntil(world, () => owner.mqtt.sessions.held.leaving().length > 0)
