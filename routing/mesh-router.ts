@@ -321,9 +321,11 @@ export class MeshRouter implements PublishRouter {
     }
   }
 
-  /** Returns a node other than `tried` whose subscriptions are not known yet, preferring a live one. */
+  /** Returns the next node after `tried` whose subscriptions are not known yet, preferring a live one. Refusals thus reach each in turn. */
   #unknownBut(tried: NodeId | undefined): NodeId | undefined {
-    const others = this.#remote.unknownNodes.filter(nodeId => nodeId !== tried)
+    const { unknownNodes } = this.#remote
+    const at = tried === undefined ? -1 : unknownNodes.indexOf(tried)
+    const others = at === -1 ? unknownNodes : [...unknownNodes.slice(at + 1), ...unknownNodes.slice(0, at)]
     const { members } = this.#forwarder
     return others.find(nodeId => members.includes(nodeId)) ?? others[0]
   }
