@@ -1,12 +1,9 @@
-import { evictOldest } from '../../../core/collections/evict-oldest.ts'
 import { wallMsOf } from '../../../core/hybrid-clock.ts'
 import type { RetainedEntry, RetainedIndex, RetainedReplica } from '../../../core/ports/retained.ts'
 import { expiryOf } from '../../../core/retained/retained-entry.ts'
 import type { CoverageTracker } from './coverage-tracker.ts'
 import type { RetainedServices } from './retained-entries.ts'
 import type { RetainedTombstones } from './retained-tombstones.ts'
-
-const DROPPED_TOPICS_MAX = 16_384
 
 interface Replica extends Pick<RetainedReplica, 'entryOf' | 'discard'> {
   readonly tombstones: RetainedTombstones
@@ -22,6 +19,7 @@ export function* expiryScan(
   store: (entry: RetainedEntry) => void,
 ): Generator<void> {
   const wallMs = clock.wallNow() - (timeline.now() - tombstonesUntilMs)
+  replica.tombstones.expireDropped(timeline.now())
   for (const topic of index.expiredAt(timeline.now())) {
     const entry = topic === undefined ? undefined : replica.entryOf(topic)
     if (entry !== undefined) store(expiryOf(entry))
@@ -29,15 +27,14 @@ export function* expiryScan(
     yield
   }
   for (const tombstone of replica.tombstones.due(tombstonesUntilMs, wallMs)) {
-    if (tombstone !== undefined) dropTombstone(replica, tombstone)
+    if (tombstone !== undefined) dropTombstone(replica, tombstone, timeline.now())
     yield
   }
 }
 
-export function dropTombstone(replica: Replica, { topic, stamp }: RetainedEntry): void {
+export function dropTombstone(replica: Replica, tombstone: RetainedEntry, nowMs: number): void {
   // Saved first, so that no crash leaves a deletion without either record of it.
-  replica.coverage.forgot(wallMsOf(stamp.time))
-  replica.discard(topic)
-  replica.tombstones.dropped.set(topic, stamp)
-  evictOldest(replica.tombstones.dropped, DROPPED_TOPICS_MAX)
+  replica.coverage.forgot(wallMsOf(tombstone.stamp.time))
+  replica.discard(tombstone.topic)
+  replica.tombstones.noteDropped(tombstone, nowMs)
 }

@@ -406,7 +406,7 @@ export class RetainedMessages implements RetainedReplica {
 
   dropIfExpiredTombstone(entry: RetainedEntry): boolean {
     const isDue = isTombstone(entry) && this.#isExpired(entry)
-    if (isDue) dropTombstone(this, entry)
+    if (isDue) dropTombstone(this, entry, this.#services.timeline.now())
     return isDue
   }
 

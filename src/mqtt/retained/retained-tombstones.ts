@@ -1,4 +1,5 @@
 /** The tombstones of retained messages (PROTOCOL 10.2). They have an index of their own, whose columns are outside the heap. */
+import { evictOldest } from '../../../core/collections/evict-oldest.ts'
 import { wallMsOf } from '../../../core/hybrid-clock.ts'
 import { limits } from '../../../core/limits.ts'
 import type { RetainedEntry, RetainedIndex } from '../../../core/ports/retained.ts'
@@ -13,13 +14,15 @@ const AFTER_OVERFLOW_FACTOR = 3
 /** Values of `storedBytes`, which makes the index use its columns. A tombstone has no payload size, so the column holds `isExpiry`. */
 const DELETED = 0
 const EXPIRED = 1
+const DROPPED_TOPICS_MAX = 16_384
+const DROPPED_MS = 86_400_000
 
 export class RetainedTombstones {
   byteCount = 0
   /** Tombstones that were dropped at the limit, before they expired. */
   evictedCount = 0
   /** By topic, the stamps of the most recently dropped tombstones. An outbox or a reader can still have the messages that they replaced. */
-  readonly dropped = new Map<string, RetainedEntry['stamp']>()
+  readonly #dropped = new Map<string, { readonly stamp: RetainedEntry['stamp']; readonly atMs: number }>()
   readonly #index: RetainedIndex
   readonly #bytesMax: number
   /** By the second of the stamp. */
@@ -43,9 +46,18 @@ export class RetainedTombstones {
     return this.size === 0 ? undefined : fromRow(this.#index.get(topic) as RetainedEntry | undefined)
   }
 
-  /** True if a tombstone in `dropped` has replaced the write. */
+  noteDropped({ topic, stamp }: RetainedEntry, atMs: number): void {
+    this.#dropped.set(topic, { stamp, atMs })
+    evictOldest(this.#dropped, DROPPED_TOPICS_MAX)
+  }
+
+  expireDropped(nowMs: number): void {
+    for (const [topic, { atMs }] of this.#dropped) if (nowMs - atMs >= DROPPED_MS) this.#dropped.delete(topic)
+  }
+
+  /** True if a recently dropped tombstone has replaced the write. */
   wasDeleted({ topic, stamp }: RetainedEntry): boolean {
-    const dropped = this.dropped.get(topic)
+    const dropped = this.#dropped.get(topic)?.stamp
     return dropped !== undefined && compareStamps(dropped, stamp) >= 0
   }
 
