@@ -362,6 +362,8 @@ export class BrokerNode implements NodeStatusSource {
         event: 'storage.failed',
         error: errorMessage(error),
       })
+      // `stop` follows only once the servers have closed. Until then, clients would receive retained writes that are never stored.
+      this.mqtt.sessions.abortConnections('the local store failed')
       this.#fail(error)
     })
   }

@@ -318,6 +318,14 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     this.#services.scheduler.wake()
   }
 
+  /** Closes all connections as a crash would, without further input or output, and refuses new ones. `stop` must still follow. */
+  abortConnections(detail: string): void {
+    this.#isStopped = true
+    // End every stream first, because closing a connection publishes its will to the others.
+    for (const { stream } of [...this.#connections]) stream.end()
+    for (const connection of [...this.#connections]) connection.abort('leaving', detail)
+  }
+
   /** Disconnects all clients. Persistent sessions stay in the journal. */
   stop(): void {
     this.#isStopped = true

@@ -200,7 +200,7 @@ const scenes = {
     await scene.pass(1)
     subscriber.disconnect()
     const first = await scene.connect('first', 'node-0')
-    const late = await scene.connect('late', 'node-1')
+    const late = await scene.connect('late', 'node-2')
     const { disk } = scene.world.node('node-1')
     await scene.during(async () => {
       disk.isFull = true
