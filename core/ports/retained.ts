@@ -162,6 +162,10 @@ export interface RetainedReplica {
   readonly checksums: SettledChecksums
   readonly hybridClock: Pick<HybridClock, 'isAhead' | 'next' | 'follow' | 'observe'>
   readonly tombstoneTtlMs: number
+  readonly tombstones: {
+    wasDeleted(entry: RetainedEntry): boolean
+    droppedAfter(message: RetainedEntry): RetainedEntry | undefined
+  }
   /** Number of entries, including tombstones. */
   readonly entryCount: number
   readonly limits: {

@@ -46,7 +46,7 @@ export function* entryFrames(
   }
 }
 
-function frameOf(source: EntrySource, entry: RetainedEntry): Uint8Array {
+export function frameOf(source: EntrySource, entry: RetainedEntry): Uint8Array {
   const { payloadBytes, publish } = encodeEntry(source, entry)
   return encodeRetainedFrame(
     payloadBytes === undefined ? { type: 'entry', publish } : { type: 'large', payloadBytes, publish },

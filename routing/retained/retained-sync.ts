@@ -17,7 +17,6 @@ import type { SessionJournal } from '../../core/ports/storage/session-journal.ts
 import { STAMP_AHEAD_MS_MAX, timeOfWallMs, wallMsOf } from '../../core/hybrid-clock.ts'
 import { limits } from '../../core/limits.ts'
 import type { RetainedStamp } from '../../core/publication.ts'
-import { isTombstone } from '../../core/retained/retained-entry.ts'
 import { mayBeFrom } from '../../core/retained/retained-origin.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import { FramePump } from '../wire/frame-pump.ts'
@@ -405,9 +404,7 @@ export class RetainedSync {
   #repair(peer: SyncPeer, encoded: readonly EncodedEntry[]): readonly RetainedEntry[] | undefined {
     const entries = decodeEntries(encoded, this.#context.timeline.now())
     for (const entry of entries ?? []) {
-      const mayBeDeleted = !isTombstone(entry) && peer.coverage.isDeletedIfUnknownHere(entry.stamp)
-      if (mayBeDeleted && this.#replica.entryOf(entry.topic) === undefined) continue
-      if (!this.#replica.applyUnrouted(entry)) continue
+      if (peer.refuseIfDeleted(entry) || !this.#replica.applyUnrouted(entry)) continue
       this.stats.repaired++
       this.stored(entry.stamp, peer)
     }

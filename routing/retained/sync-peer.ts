@@ -1,9 +1,11 @@
 import { limits } from '../../core/limits.ts'
 import type { Member } from '../../core/ports/membership.ts'
+import type { RetainedEntry } from '../../core/ports/retained.ts'
 import { RateLimit } from '../../core/rate-limit.ts'
+import { isTombstone } from '../../core/retained/retained-entry.ts'
 import type { FramePump } from '../wire/frame-pump.ts'
 import { encodeRetainedFrame, type RetainedFrame } from '../wire/retained-frame-codec.ts'
-import { entryFrames } from './entry-frames.ts'
+import { entryFrames, frameOf } from './entry-frames.ts'
 import { LossEvidence } from './loss-evidence.ts'
 import { PeerCoverage } from './peer-coverage.ts'
 import { isInDoubt, type PassContext, type PassPeer, type SyncPass } from './sync-pass.ts'
@@ -92,6 +94,18 @@ export class SyncPeer implements PassPeer {
     this.pass?.cancel()
     this.pass = this.differing = undefined
     this.pump.clear()
+  }
+
+  /** Returns true if the peer's message was deleted. The peer is sent the deletion if the coverage cannot show it that, as in a gap. */
+  refuseIfDeleted(message: RetainedEntry): boolean {
+    const { replica } = this.#context
+    if (isTombstone(message) || replica.entryOf(message.topic) !== undefined) return false
+    if (this.coverage.isDeletedIfUnknownHere(message.stamp)) return true
+    const deletion = replica.tombstones.droppedAfter(message)
+    if (deletion === undefined) return false
+    const frame = frameOf(this.#context, deletion)
+    this.pump.add([frame], frame.length)
+    return true
   }
 
   /** Returns undefined if the request is invalid. */

@@ -34,3 +34,23 @@ describe('a late retained message after the clock has stepped back', () => {
     )
   })
 })
+
+describe('a dropped tombstone after the clock has stepped back', () => {
+  it('does not outrank later messages', async () => {
+    const harness = new MqttHarness()
+    const { clock } = harness
+    const { retained, publications } = harness.broker
+    publications.publish(brokerMessage('t', 'old', 1, true))
+    publications.publish(brokerMessage('t', '', 1, true))
+    const { origin, time } = retained.entryOf('t')?.stamp ?? assert.fail()
+    const message = { ...brokerMessage('t', 'new', 1, true), stamp: { origin, time: time - 1 } }
+    retained.sweep(Infinity)
+    await harness.settle()
+    assert.ok(retained.tombstones.droppedAfter(message))
+
+    const wallNow = clock.wallNow.bind(clock)
+    clock.wallNow = () => wallNow() - 116_000
+    retained.clockConfirmed()
+    assert.equal(retained.tombstones.droppedAfter(message), undefined)
+  })
+})

@@ -233,15 +233,32 @@ describe('A subscriber’s last retained write after a long outage', () => {
       assert.equal(world.receivedBy('local').at(-1), isDeletedLast ? '' : 'other-1')
     })
 
-  it('is a deleted message that has returned after its tombstone', async () => {
-    await start()
-    await world.subscribe('local', 'node-1', 'light')
+  /** The others get the message from node 1's outbox, after it has dropped the tombstone. The deletion's forward is lost. */
+  async function deleteDuringPartition({ isForgotten }: { isForgotten: boolean }): Promise<void> {
     setLinks('block', 'node-1')
     await world.clock.advance(20_000)
     writer.publish('light', 1, { retain: true })
     writer.publish('light', 0, { retain: true, isEmpty: true })
     await world.clock.advance(FORGET_MS)
+    if (isForgotten)
+      for (const node of world.nodes) brokerOf(node).mqtt.retained.tombstones.expireDropped(Infinity)
     setLinks('unblock', 'node-1')
+  }
+
+  it('is a deletion whose tombstone is gone, if a peer remembers it', async () => {
+    await start()
+    await world.subscribe('local', 'node-1', 'light')
+    await deleteDuringPartition({ isForgotten: false })
+    await world.clock.advance(40_000)
+    for (const node of world.nodes) assert.equal(brokerOf(node).mqtt.retained.get('light'), undefined)
+    assert.equal(world.receivedBy('local').at(-1), '')
+    assert.deepEqual(received(), ['writer-1', ''])
+  })
+
+  it('is a deleted message that has returned after its tombstone', async () => {
+    await start()
+    await world.subscribe('local', 'node-1', 'light')
+    await deleteDuringPartition({ isForgotten: true })
     await world.clock.advance(40_000)
     assert.notEqual(brokerOf(world.node('node-1')).mqtt.retained.get('light'), undefined)
     assert.deepEqual(world.receivedBy('local'), ['writer-1', '', 'writer-1'])
@@ -253,12 +270,7 @@ describe('A subscriber’s last retained write after a long outage', () => {
       await start()
       const local = await world.subscribe('local', 'node-1', 'light')
       const { retained } = brokerOf(world.node('node-1')).mqtt
-      setLinks('block', 'node-1')
-      await world.clock.advance(20_000)
-      writer.publish('light', 1, { retain: true })
-      writer.publish('light', 0, { retain: true, isEmpty: true })
-      await world.clock.advance(FORGET_MS)
-      setLinks('unblock', 'node-1')
+      await deleteDuringPartition({ isForgotten: true })
       for (let step = 0; step < 4000 && retained.get('light') === undefined; step++)
         await world.clock.advance(10)
       assert.deepEqual(world.receivedBy('local'), ['writer-1', ''])

@@ -41,6 +41,15 @@ describe('the end of a coverage period', function () {
     assert.equal(await stage.valueOn(1, 't'), undefined)
   })
 
+  it('keeps a message deleted that is from the gap before the failure, if the node remembers the deletion', async () => {
+    await start(5500)
+    await stage.publish(2, 't', 'value')
+    await stage.until(() => stage.broker(1).mqtt.retained.get('t') !== undefined, 5000, 1)
+    await stage.pass(100)
+    await deleteAndOutlastTombstone('t')
+    for (const node of [1, 2]) assert.equal(await stage.valueOn(node, 't'), undefined)
+  })
+
   it('has no gap where the other members left cleanly, one shortly after the other', async () => {
     await start(5500)
     for (const nodeId of ['node-0', 'node-1']) {

@@ -19,7 +19,6 @@ interface OwnMessages extends RetainedReplica, RetainedUsage {
   /** Returns false if scans have used up this event loop turn, and then calls `resume` in a later one. */
   readonly budget: { take(resume: () => void): boolean }
   readonly limits: RetainedReplica['limits'] & LimitUsage & { readonly absentBytes: number }
-  readonly tombstones: { wasDeleted(entry: RetainedEntry): boolean }
   cursor(filter: string): RetainedCursor
   entries(): Iterator<RetainedEntry | undefined>
   isCurrent(entry: RetainedEntry): boolean

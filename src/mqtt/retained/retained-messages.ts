@@ -413,7 +413,9 @@ export class RetainedMessages implements RetainedReplica {
   clockConfirmed(): void {
     if (this.#services.clockSync?.mayBeBehind === true) return
     const excess = this.hybridClock.settle()
-    if (excess !== 0) this.#scans.run(restamp(this, this.entries(), excess, entry => this.#store(entry)))
+    if (excess === 0) return
+    this.tombstones.expireDropped(Infinity) // their stamps may be ahead too
+    this.#scans.run(restamp(this, this.entries(), excess, entry => this.#store(entry)))
   }
 
   /** Like `RetainedIndex.entries`, including tombstones. */

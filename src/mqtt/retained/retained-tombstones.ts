@@ -21,8 +21,8 @@ export class RetainedTombstones {
   byteCount = 0
   /** Tombstones that were dropped at the limit, before they expired. */
   evictedCount = 0
-  /** By topic, the stamps of the most recently dropped tombstones. An outbox or a reader can still have the messages that they replaced. */
-  readonly #dropped = new Map<string, { readonly stamp: RetainedEntry['stamp']; readonly atMs: number }>()
+  /** By topic, the most recently dropped tombstones. An outbox, a reader or a peer can still have the deleted messages. */
+  readonly #dropped = new Map<string, { readonly tombstone: RetainedEntry; readonly atMs: number }>()
   readonly #index: RetainedIndex
   readonly #bytesMax: number
   /** By the second of the stamp. */
@@ -46,8 +46,8 @@ export class RetainedTombstones {
     return this.size === 0 ? undefined : fromRow(this.#index.get(topic) as RetainedEntry | undefined)
   }
 
-  noteDropped({ topic, stamp }: RetainedEntry, atMs: number): void {
-    this.#dropped.set(topic, { stamp, atMs })
+  noteDropped(tombstone: RetainedEntry, atMs: number): void {
+    this.#dropped.set(tombstone.topic, { tombstone: tombstoneOf(tombstone), atMs })
     evictOldest(this.#dropped, DROPPED_TOPICS_MAX)
   }
 
@@ -57,8 +57,14 @@ export class RetainedTombstones {
 
   /** True if a recently dropped tombstone has replaced the write. */
   wasDeleted({ topic, stamp }: RetainedEntry): boolean {
-    const dropped = this.#dropped.get(topic)?.stamp
+    const dropped = this.#dropped.get(topic)?.tombstone.stamp
     return dropped !== undefined && compareStamps(dropped, stamp) >= 0
+  }
+
+  /** Returns the recently dropped tombstone of a later write to the message's topic. */
+  droppedAfter({ topic, stamp }: RetainedEntry): RetainedEntry | undefined {
+    const dropped = this.#dropped.get(topic)?.tombstone
+    return dropped !== undefined && compareStamps(dropped.stamp, stamp) > 0 ? dropped : undefined
   }
 
   /** See `RetainedIndex.entries`. */
