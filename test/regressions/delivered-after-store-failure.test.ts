@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { brokerMessage } from '../../src/mqtt/own-publications.ts'
+import { MqttHarness } from '../mqtt/support/mqtt-harness.ts'
 import { ClusterWorld } from '../node/support/cluster-world.ts'
 import { advanceUntil, brokerOf } from './support.ts'
 
@@ -36,5 +38,16 @@ describe('A single node whose store has failed', () => {
     writer.connect('node-0')
     await advanceUntil(world, () => !node.isRunning)
     assert.equal(stats.connectionsAccepted, connectionsAccepted)
+  })
+
+  it('sends its clients only the reason code, with mqtt.onUnavailable: refuse', async () => {
+    const harness = new MqttHarness()
+    const watcher = await harness.connect('watcher')
+    await harness.subscribe(watcher, 'light')
+    harness.broker.publications.publish(brokerMessage('light', 'on', 0, true))
+    harness.broker.sessions.abortConnections('the local store failed')
+    await harness.settle()
+    assert.deepEqual(watcher.of('publish'), [])
+    assert.equal(watcher.of('disconnect')[0]?.reasonCode, 0x8b)
   })
 })

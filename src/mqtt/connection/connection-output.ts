@@ -214,7 +214,7 @@ export abstract class ConnectionOutput<Services extends OutputServices> implemen
     if ((this.acknowledgements?.unsettledCount ?? 0) > 0) this.session?.publications.awaitSettlement(this)
   }
 
-  protected discardOutput(): void {
+  discardOutput(): void {
     this.#output?.discard()
   }
 

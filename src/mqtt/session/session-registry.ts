@@ -318,12 +318,13 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     this.#services.scheduler.wake()
   }
 
-  /** Closes all connections as a crash would, without further input or output, and refuses new ones. `stop` must still follow. */
+  /** Disconnects all clients without their pending output, and refuses new connections. `stop` must still follow. */
   abortConnections(detail: string): void {
     this.#isStopped = true
-    // End every stream first, because closing a connection publishes its will to the others.
-    for (const { stream } of [...this.#connections]) stream.end()
-    for (const connection of [...this.#connections]) connection.abort('leaving', detail)
+    for (const connection of [...this.#connections]) {
+      connection.discardOutput() // including the wills of the connections closed so far
+      connection.disconnect(reason.serverShuttingDown, detail)
+    }
   }
 
   /** Disconnects all clients. Persistent sessions stay in the journal. */
