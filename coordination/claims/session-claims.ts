@@ -86,7 +86,7 @@ export class SessionClaims {
   readonly #held: SessionHolder
   readonly #failoverWaits: OwnerWaits
   readonly #linkWaits: OwnerWaits
-  readonly #slots = new ClaimSlots(limits.claimsInFlightMax, limits.claimsWaitingMax)
+  readonly #slots = new ClaimSlots()
   /** Swaps left by refused claims. Each swap may have been applied, or may still be. */
   readonly #unsettled = new Map<ClientId, UnsettledWrites>()
   #self: { readonly incarnation: Incarnation; readonly epoch: number } = { incarnation: 0, epoch: 0 }

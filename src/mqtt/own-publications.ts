@@ -35,8 +35,8 @@ export class OwnPublications {
   }
 
   /** Publishes without waiting for the message to be stored or accepted. */
-  publish(message: Publication, origin = BROKER): void {
-    this.#screen(message, origin, ignore, passed => this.#services.ingress.publish(origin, passed))
+  publish(message: Publication): void {
+    this.#screen(message, BROKER, ignore, passed => this.#services.ingress.publish(BROKER, passed))
   }
 
   /**
