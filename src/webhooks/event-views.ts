@@ -1,13 +1,13 @@
 import { isUtf8 } from 'node:buffer'
 import { networkClientId } from '../../core/in-process.ts'
+import type { ConnectorMessage } from '../../core/ports/connectors.ts'
 import type { ClientEvent } from '../../core/ports/operator/client-events.ts'
 import type { WebhookEvent } from '../../core/ports/operator/node-events.ts'
-import type { Publication } from '../../core/publication.ts'
 
 /** The fields of an event other than `event`, `atMs` and `nodeId`. docs/reference/webhook-events.json has the schemas. */
 export type EventFields = Readonly<Record<string, string | number | boolean | null | undefined>>
 
-type PublishedMessage = Pick<Publication, 'topic' | 'payload' | 'qos' | 'retain' | 'publisher'>
+type PublishedMessage = Pick<ConnectorMessage, 'topic' | 'payload' | 'qos' | 'retain' | 'publisher'>
 
 export function clientEventView(event: ClientEvent): readonly [WebhookEvent, EventFields] | undefined {
   switch (event.kind) {
@@ -29,11 +29,13 @@ export function clientEventView(event: ClientEvent): readonly [WebhookEvent, Eve
   }
 }
 
+/** The JSON form of a message, in webhook events and in the batches of an HTTP sink. */
 export function messageView({ topic, payload, qos, retain, publisher }: PublishedMessage): EventFields {
-  const isText = isUtf8(payload)
+  const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length)
+  const isText = isUtf8(bytes)
   return {
     topic,
-    payload: Buffer.from(payload).toString(isText ? 'utf8' : 'base64'),
+    payload: bytes.toString(isText ? 'utf8' : 'base64'),
     encoding: isText ? 'text' : 'base64',
     ...{ qos, retain },
     clientId: networkClientId(publisher) || null,

@@ -1,9 +1,7 @@
 /** Sends batches or single messages in POST requests, optionally signed like webhooks. docs/use/SINKS.md#http describes the formats. */
-import { isUtf8 } from 'node:buffer'
 import type { IncomingHttpHeaders } from 'node:http'
 import { HttpCaller } from '../../auth/http-caller.ts'
 import { errorMessage } from '../../../core/errors.ts'
-import { networkClientId } from '../../../core/in-process.ts'
 import type {
   ConnectorMessage,
   Destination,
@@ -12,6 +10,7 @@ import type {
 } from '../../../core/ports/connectors.ts'
 import { propertiesOf } from '../../mqtt/wire/message-properties.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'
+import { messageView } from '../../webhooks/event-views.ts'
 import { signatureHeaders, signingKey } from '../../webhooks/signature.ts'
 import { readTls } from '../types/read-tls.ts'
 import { HEADER_VALUE, type HttpSink } from './sink-schemas.ts'
@@ -97,7 +96,7 @@ export async function open(sink: HttpSink, context: DriverContext): Promise<Dest
 function bodyOf(batch: readonly ConnectorMessage[], { format, name }: HttpSink, cluster: string): Buffer {
   if (format === 'message') return Buffer.concat(batch.map(({ payload }) => payload))
   if (format === 'lines') return Buffer.concat(batch.flatMap(({ payload }) => [payload, NEWLINE]))
-  return Buffer.from(JSON.stringify({ cluster, connector: name, messages: batch.map(messageView) }))
+  return Buffer.from(JSON.stringify({ cluster, connector: name, messages: batch.map(batchEntry) }))
 }
 
 async function headersOf(sink: HttpSink, context: DriverContext): Promise<Record<string, string>> {
@@ -136,20 +135,9 @@ function parseHttpDate(text: string): number {
   return /\d\d:\d\d:\d\d/.test(text) ? Date.parse(/\d\d:\d\d \d{4}$/.test(text) ? `${text} GMT` : text) : NaN
 }
 
-function messageView(message: ConnectorMessage): object {
-  const { id, topic, payload, qos, retain, enqueuedUs } = message
-  const isText = isUtf8(payload)
-  return {
-    id,
-    atMs: Math.floor(enqueuedUs / 1000),
-    topic,
-    payload: asBuffer(payload).toString(isText ? 'utf8' : 'base64'),
-    encoding: isText ? 'text' : 'base64',
-    qos,
-    retain,
-    clientId: networkClientId(message.publisher) || null,
-    properties: propertiesOf(message),
-  }
+function batchEntry(message: ConnectorMessage): object {
+  const atMs = Math.floor(message.enqueuedUs / 1000)
+  return { id: message.id, atMs, ...messageView(message), properties: propertiesOf(message) }
 }
 
 /** The sender removes secrets from the result and shortens it. The response to a refused login is left out, as it may quote part of one. */
