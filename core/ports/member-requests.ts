@@ -7,3 +7,13 @@ export interface MemberRequests {
   /** Sets the handler for requests from other members. */
   serve(answer: (question: Uint8Array) => Promise<Uint8Array>): void
 }
+
+/** Encodes a request or a response. */
+export function encodeFrame(frame: object): Uint8Array {
+  return Buffer.from(JSON.stringify(frame))
+}
+
+/** Parses a request or a response without validating it: only cluster members can send these frames. */
+export function decodeFrame(frame: Uint8Array): unknown {
+  return JSON.parse(new TextDecoder().decode(frame))
+}

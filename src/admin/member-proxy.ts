@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { FastifyInstance } from 'fastify'
-import type { MemberRequests } from '../../core/ports/member-requests.ts'
+import { decodeFrame, encodeFrame, type MemberRequests } from '../../core/ports/member-requests.ts'
 import type { Caller, Callers } from './callers.ts'
 import type { HttpRequest } from '../schemas/admin/operation.ts'
 import { refuse } from './admin-error.ts'
@@ -64,8 +64,8 @@ export function addMemberProxy(
   const ask = async (member: string, question: ForwardedRequest): Promise<ForwardedResponse> =>
     memberIdOf(member) === memberIdOf(nodeId())
       ? await answer(question)
-      : (decode(await questions.ask(memberIdOf(member), encode(question))) as ForwardedResponse)
-  questions.serve(async question => encode(await answer(decode(question) as ForwardedRequest)))
+      : (decodeFrame(await questions.ask(memberIdOf(member), encodeFrame(question))) as ForwardedResponse)
+  questions.serve(async question => encodeFrame(await answer(decodeFrame(question) as ForwardedRequest)))
   app.route<{ Params: { nodeId: string } }>({
     method: ['GET', 'POST', 'PUT', 'PATCH', 'DELETE'],
     url: `${PREFIX}:nodeId/*`,
@@ -93,13 +93,4 @@ export function addMemberProxy(
     const late = delay(timeoutMs, undefined, { ref: false })
     return await Promise.race([ask(member, question).catch(() => undefined), late])
   }
-}
-
-function encode(value: ForwardedRequest | ForwardedResponse): Uint8Array {
-  return Buffer.from(JSON.stringify(value))
-}
-
-/** Parses a forwarded request or response without validating it: only cluster members can send these frames. */
-function decode(bytes: Uint8Array): unknown {
-  return JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString())
 }

@@ -1,7 +1,7 @@
 /** The directory's requests between members. They have the form of forwarded admin requests (src/mesh/WIRE.md). */
 import type { NodeId } from '../../core/ids.ts'
 import type { Clock } from '../../core/ports/clock.ts'
-import type { MemberRequests } from '../../core/ports/member-requests.ts'
+import { decodeFrame, encodeFrame, type MemberRequests } from '../../core/ports/member-requests.ts'
 import type { DirectoryNotice } from '../../core/ports/operator/users.ts'
 import type { TenantCounts, TenantReport } from '../../core/ports/tenants.ts'
 import { within } from '../../core/promises.ts'
@@ -71,28 +71,24 @@ export class DirectoryRequests {
     if (member === nodeId) return this.#handlers[kind](body)
     const { url, callerName: name } = KINDS[kind]
     const caller = { name, role: 'operator', from: '', isWorker: true, through: configuredId }
-    const request = encode({ method: 'POST', url, caller, body: JSON.stringify(body) })
-    const response = decode(await requests.ask(member, request)) as { status: number; body: string }
+    const request = encodeFrame({ method: 'POST', url, caller, body: JSON.stringify(body) })
+    const response = decodeFrame(await requests.ask(member, request)) as { status: number; body: string }
     return response.status === 200 ? (JSON.parse(response.body) as Exchanges[K]['response']) : undefined
   }
 
   async #respond(request: Uint8Array): Promise<Uint8Array> {
-    const { url, body, caller } = decode(request) as RequestFrame
+    const { url, body, caller } = decodeFrame(request) as RequestFrame
     const kind = (Object.keys(KINDS) as Kind[]).find(name => KINDS[name].url === url)
     // No HTTP client can obtain `isWorker`, so it proves that the member did not merely forward the request.
     if (kind !== undefined && caller.isWorker === true) {
       const response = await this.#handlers[kind](JSON.parse(body) as never)
-      return encode({ status: 200, type: 'application/json; charset=utf-8', body: JSON.stringify(response) })
+      return encodeFrame({
+        status: 200,
+        type: 'application/json; charset=utf-8',
+        body: JSON.stringify(response),
+      })
     }
     if (this.#serveAdmin === undefined) throw new Error('this node is not serving requests yet')
     return this.#serveAdmin(request)
   }
-}
-
-function encode(frame: object): Uint8Array {
-  return Buffer.from(JSON.stringify(frame))
-}
-
-function decode(frame: Uint8Array): unknown {
-  return JSON.parse(new TextDecoder().decode(frame))
 }
