@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import { realpath } from 'node:fs/promises'
 import { connect, createServer, type Server } from 'node:net'
@@ -16,10 +16,7 @@ export interface DirectoryLock {
  * A stale socket left by a killed process is taken over.
  */
 export async function lockDirectory(dir: string): Promise<DirectoryLock | undefined> {
-  const name = createHash('sha256')
-    .update(await realpath(dir))
-    .digest('hex')
-    .slice(0, 24)
+  const name = hash('sha256', await realpath(dir)).slice(0, 24)
   const path = join(tmpdir(), `grapevine-${name}.lock`)
   for (let attempt = 0; attempt < 2; attempt++) {
     const server = await listen(path)

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { pathToFileURL } from 'node:url'
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
@@ -12,9 +12,7 @@ const KEYS = [...FUNCTIONS, 'publishFilters', 'events']
 /** Imports `hooks.file`. `digest` covers only that file, not its imports. Rejects with CONFIG_INVALID. */
 export async function importHooks(file: string): Promise<{ readonly hooks: Hooks; readonly digest: string }> {
   try {
-    const digest = createHash('sha256')
-      .update(await readFile(file))
-      .digest('hex')
+    const digest = hash('sha256', await readFile(file))
     const module = (await import(pathToFileURL(file).href)) as Record<string, unknown>
     if (typeof module['default'] !== 'object' || module['default'] === null)
       throw new Error('its default export must be an object')

@@ -1,4 +1,4 @@
-import { createHash, randomUUID } from 'node:crypto'
+import { hash, randomUUID } from 'node:crypto'
 import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -113,9 +113,7 @@ export async function dataDirId(dir: string): Promise<string> {
   if (marker['id'] !== id) await writeMarker(dir, { ...marker, id })
   try {
     const { ino } = await stat(join(dir, MARKER_FILE), { bigint: true })
-    const place = createHash('sha256')
-      .update(`${hostname()} ${ino} ${resolve(dir)}`)
-      .digest('hex')
+    const place = hash('sha256', `${hostname()} ${ino} ${resolve(dir)}`)
     return `${id}.${place.slice(0, 16)}`
   } catch (error) {
     throw unusable(dir, error)
@@ -125,10 +123,7 @@ export async function dataDirId(dir: string): Promise<string> {
 /** Identifies the lock of the open store during this `boot` of the machine. No two running processes get the same id. */
 export async function lockId(dir: string, boot: string | undefined): Promise<string> {
   const { dev, ino, birthtimeNs } = await stat(join(dir, 'store', 'LOCK'), { bigint: true })
-  return createHash('sha256')
-    .update(`${boot ?? randomUUID()} ${dev} ${ino} ${birthtimeNs}`)
-    .digest('hex')
-    .slice(0, 16)
+  return hash('sha256', `${boot ?? randomUUID()} ${dev} ${ino} ${birthtimeNs}`).slice(0, 16)
 }
 
 /** True if an operator has created the file `discard-replica`. Throws DATA_DIR_UNWRITABLE. */
