@@ -52,20 +52,19 @@ export class GossipsubGossip implements Gossip {
   readonly #service: GossipSub
   readonly #topic: string
   #listener: GossipListener | undefined
-  #closed = false
 
   constructor(service: GossipSub, cluster: string) {
     this.#service = service
     this.#topic = gossipTopic(cluster)
     service.addEventListener('message', ({ detail: message }) => {
-      if (message.topic !== this.#topic || message.type !== 'signed' || this.#closed) return
+      if (message.topic !== this.#topic || message.type !== 'signed') return
       this.#listener?.(message.data, message.from.toString())
     })
     service.subscribe(this.#topic)
   }
 
   publish(message: Uint8Array): boolean {
-    if (this.#closed || message.length > limits.gossipMessageBytesMax) return false
+    if (message.length > limits.gossipMessageBytesMax) return false
     // Best effort: a message that gossipsub rejects is treated as lost.
     this.#service.publish(this.#topic, new Uint8Array(message)).catch(() => undefined)
     return true
@@ -73,11 +72,6 @@ export class GossipsubGossip implements Gossip {
 
   onMessage(listener: GossipListener): void {
     this.#listener = listener
-  }
-
-  /** Stops publishing and receiving. The service itself stops with its host. */
-  close(): void {
-    this.#closed = true
   }
 }
 

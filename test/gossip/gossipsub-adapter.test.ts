@@ -11,10 +11,9 @@ describe('GossipsubGossip', () => {
       subject: {
         members: nodes.map(({ gossip }): Gossip => gossip),
         peerIds: nodes.map(({ transport }) => transport.self.peerId),
-        close: member => nodes.find(({ gossip }) => gossip === member)?.gossip.close(),
       },
       advance: ms => harness.advance(ms),
       close: () => harness.close(),
     }
-  })
+  }, false)
 })

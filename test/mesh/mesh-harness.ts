@@ -90,7 +90,6 @@ export class MeshHarness implements Harness<MeshHarness> {
     })
     const gossip = new GossipsubGossip(host.pubsub, cluster)
     const close = async (): Promise<void> => {
-      gossip.close()
       await transport.close()
       await siblings?.close()
       await host.close()
