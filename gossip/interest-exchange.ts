@@ -221,7 +221,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
       this.#tracker.memberLeft(nodeId)
       if (!isCurrent || remote.isBehind) remote.markStale()
       const { summary } = remote
-      remote.dispose()
+      remote.dispose(wanted.has(nodeId))
       if (summary !== undefined && !wanted.has(nodeId)) this.gone.left(nodeId, summary, heardInRegistration)
     }
     for (const member of members) {

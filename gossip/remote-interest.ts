@@ -170,13 +170,13 @@ export class RemoteInterest {
     else this.#isAnswerStale = true
   }
 
-  /** Removes this incarnation's interest from the index, unless the index keeps it because the node is offline (see `KeptInterest`). */
-  dispose(): void {
+  /** Removes this incarnation's interest from the index, unless a successor replaces it or the node is offline (see `KeptInterest`). */
+  dispose(hasSuccessor = false): void {
     this.#discardInherited()
     this.#isDisposed = true
     this.#dueTimer?.cancel()
     this.#gapTimer?.cancel()
-    this.#components.index.clear(this.peer.nodeId)
+    if (!hasSuccessor) this.#components.index.clear(this.peer.nodeId)
   }
 
   onDelta(delta: InterestDelta, via?: DeltaPath): void {

@@ -278,8 +278,11 @@ export class MeshRouter implements PublishRouter {
       : this.#shared.choose(group, publication, undefined, isLast)
     // True if the node refused although any member was eligible, so it has no member of this group that may read the topic.
     const hasNone = wasRefused && among === eligibility.any
-    const unknown = this.#unknownBut(nodeId) ?? (hasNone ? undefined : this.#unknownBut(undefined))
-    const chosen = mayTry ? (known ?? unknown) : undefined
+    // The last attempts go to each node with unknown interest, whatever its last known members. An offline one gets the message spooled.
+    const isSweep = isLast && hasNone
+    const unknown = this.#unknownBut(nodeId, isSweep) ?? (hasNone ? undefined : this.#unknownBut(undefined))
+    const isOutdated = isSweep && known !== undefined && this.#remote.unknownNodes.includes(known)
+    const chosen = mayTry ? (isOutdated ? unknown : (known ?? unknown)) : undefined
     if (chosen === undefined) {
       this.#shared.stats.nobody++
       return
@@ -321,13 +324,12 @@ export class MeshRouter implements PublishRouter {
     }
   }
 
-  /** Returns the next node after `tried` whose subscriptions are not known yet, preferring a live one. Refusals thus reach each in turn. */
-  #unknownBut(tried: NodeId | undefined): NodeId | undefined {
+  /** Returns the next node after `tried` with unknown interest, by default preferring a live one. Refusals thus reach each in turn. */
+  #unknownBut(tried: NodeId | undefined, prefersOffline = false): NodeId | undefined {
     const { unknownNodes } = this.#remote
     const at = tried === undefined ? -1 : unknownNodes.indexOf(tried)
     const others = at === -1 ? unknownNodes : [...unknownNodes.slice(at + 1), ...unknownNodes.slice(0, at)]
-    const { members } = this.#forwarder
-    return others.find(nodeId => members.includes(nodeId)) ?? others[0]
+    return others.find(nodeId => this.#forwarder.members.includes(nodeId) !== prefersOffline) ?? others[0]
   }
 
   #publishShared(

@@ -14,6 +14,7 @@ import {
   SEGMENT_WORDS,
 } from '../../core/interest-hash.ts'
 import type { RemoteNodeInterest } from '../../core/ports/remote-node-interest.ts'
+import { isPartitionRoute } from '../../core/queues/queue-partitions.ts'
 import { filterOfOffline, offlineFilter } from '../../core/shared-members.ts'
 import { hasWildcard } from '../../core/topic.ts'
 import { BloomTable } from './bloom-table.ts'
@@ -51,6 +52,8 @@ export class RemoteNode implements RemoteNodeInterest {
   checksum = 0
   readonly #components: RemoteNodeComponents
   readonly #patterns = new Map<string, NodePattern & { members: number }>()
+  /** The last known groups, from `clearPatterns` until the interest is known again. Otherwise each unknown node would deliver. */
+  #formerGroups: readonly NodePattern[] | undefined
   /** The table that has this node's Bloom filter in `#column`; undefined until `begin`. */
   #table: BloomTable<RemoteNode> | undefined
   #column = 0
@@ -119,6 +122,7 @@ export class RemoteNode implements RemoteNodeInterest {
   setKnown(known: boolean): void {
     if (this.#isCleared) throw new Error(`the interest of ${this.nodeId} was cleared`)
     if (known) this.#completeTable()
+    if (known) this.#indexFormerGroups(false)
     const { unknown, stamps } = this.#components
     if (known) unknown.delete(this)
     else unknown.add(this)
@@ -182,11 +186,14 @@ export class RemoteNode implements RemoteNodeInterest {
   }
 
   clearPatterns(): void {
+    const groups = [...this.subscriptions()].filter(({ group }) => group !== '' && !isPartitionRoute(group))
+    this.#formerGroups ??= groups
     for (const { group, filter } of this.#patterns.values()) {
       this.#components.patterns.set(this, group, filter, 0)
     }
     this.#patterns.clear()
     this.#summaries.clear()
+    this.#indexFormerGroups(true)
     this.wildcards = this.#offlineGroups = 0
     this.#components.stamps.others++
   }
@@ -194,11 +201,21 @@ export class RemoteNode implements RemoteNodeInterest {
   /** Removes the node from the index. It must not be written to afterwards. */
   clear(): void {
     this.clearPatterns()
+    this.#indexFormerGroups(false)
     this.#releaseColumn()
     this.#isCleared = true
     this.#components.unknown.delete(this)
-    this.#components.stamps.others++
     this.#components.stamps.exact++
+  }
+
+  /** Indexes one member per former group, as offline so that it attracts no QoS 0 messages. Unless `areKept`, removes and forgets them. */
+  #indexFormerGroups(areKept: boolean): void {
+    for (const { group, filter } of this.#formerGroups ?? [])
+      for (const announced of [filter, offlineFilter(filter)]) {
+        const members = areKept ? 1 : (this.#patterns.get(`${group}/${announced}`)?.members ?? 0)
+        this.#components.patterns.set(this, group, announced, members)
+      }
+    if (!areKept) this.#formerGroups = undefined
   }
 
   /** Sets or clears the i-th position of the hash if bit i of `selected` is set. */

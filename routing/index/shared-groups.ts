@@ -65,8 +65,8 @@ export interface SharedGroupsComponents {
   readonly isLinked: (nodeId: NodeId) => boolean
 }
 
-/** Nodes that recently refused a message, with the least strict `Eligibility` for which they had no member. */
-type Refusals = Map<NodeId, { readonly among: Eligibility; readonly untilMs: number }>
+/** Recent refusals, with the least strict `Eligibility` for which the node had no member. One lapses when `isOffline` changes. */
+type Refusals = Map<NodeId, Readonly<{ among: Eligibility; untilMs: number; isOffline: boolean }>>
 
 interface GroupState {
   /** Round-robin counter. */
@@ -320,7 +320,7 @@ export class SharedGroups {
       if (nodeId === except || (among <= eligibility.connected && offline !== undefined)) continue
       if (isStalledOnly && offline === undefined) continue
       if (!(among >= eligibility.suitable ? isLive(nodeId) : isResponsive(nodeId))) continue
-      if (refusals !== undefined && this.#isSkipped(refusals, nodeId, among)) continue
+      if (refusals !== undefined && this.#isSkipped(refusals, nodeId, among, offline !== undefined)) continue
       total += this.#insert(nodeId, isConnected ? connectedOf(members, offline) : (offline ?? members))
     }
     return total
@@ -365,17 +365,18 @@ export class SharedGroups {
 
   #refused(group: MatchedGroup, nodeId: NodeId, among: Eligibility): void {
     if (group.remote === undefined) return
-    const state = this.#stateOf(group)
+    const refusals: Refusals = (this.#stateOf(group).refusals ??= new Map())
     const untilMs = this.#components.clock.now() + limits.sharedRefusalMs
-    state.refusals ??= new Map()
-    const before = state.refusals.get(nodeId)?.among ?? eligibility.ready
-    state.refusals.set(nodeId, { among: before > among ? before : among, untilMs })
+    const before = refusals.get(nodeId)?.among ?? eligibility.ready
+    const isOffline = group.remote.offline?.has(nodeId) === true
+    refusals.set(nodeId, { among: before > among ? before : among, untilMs, isOffline })
   }
 
-  #isSkipped(refusals: Refusals, nodeId: NodeId, among: Eligibility): boolean {
+  #isSkipped(refusals: Refusals, nodeId: NodeId, among: Eligibility, isOffline: boolean): boolean {
     const refusal = refusals.get(nodeId)
     if (refusal === undefined) return false
-    if (refusal.untilMs > this.#components.clock.now()) return among <= refusal.among
+    if (refusal.isOffline === isOffline && refusal.untilMs > this.#components.clock.now())
+      return among <= refusal.among
     refusals.delete(nodeId)
     return false
   }

@@ -2,7 +2,7 @@ import { createInterestStats } from '../../../gossip/interest-stats.ts'
 import { MachineRelay } from '../../../gossip/relay/machine-relay.ts'
 import { decodeInterestFrame } from '../../../gossip/wire/interest-frame-codec.ts'
 import type { PeerAddress } from '../../../core/ports/peer-transport.ts'
-import type { Acceptance, LocalSubscription, RemoteGroup } from '../../../core/ports/routing.ts'
+import type { Acceptance, LocalSubscription, RemoteGroup, RemoteIndex } from '../../../core/ports/routing.ts'
 import type { Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { JournalWriter } from '../../../src/storage/journal-writer.ts'
@@ -68,6 +68,8 @@ interface Placement {
   readonly strategy?: SharedStrategy
   /** True to send flush requests through the relays. */
   readonly relays?: boolean
+  /** Replaces `interested`, `unknownElsewhere` and `sharedElsewhere`. */
+  readonly remote?: RemoteIndex
 }
 
 /** One node's forwarding stack, with a subscriber to `#` and a store whose commits a test can delay. */
@@ -117,6 +119,7 @@ export class ForwardingNode {
     options,
     strategy = 'round-robin',
     relays = false,
+    remote,
   }: Placement) {
     this.disk = disk
     this.timeline = new Timeline(clock)
@@ -193,7 +196,7 @@ export class ForwardingNode {
     })
     this.router = new MeshRouter(
       this.local,
-      {
+      remote ?? {
         match: () => this.interested,
         matchParts: () => [],
         matchShared: () => this.sharedElsewhere,

@@ -1,0 +1,177 @@
+import assert from 'node:assert/strict'
+import { SEGMENT_BITS } from '../../core/interest-hash.ts'
+import { limits } from '../../core/limits.ts'
+import type { QoS } from '../../core/qos.ts'
+import { HashedRemoteIndex } from '../../routing/index/remote-index.ts'
+import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
+import { InterestWorld } from '../gossip/interest-harness.ts'
+import { CountedAcceptance, ForwardingNode, publication } from '../routing/support/forwarding-node.ts'
+import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
+
+const PEERS = ['b', 'c', 'd']
+const PAYLOADS = ['0', '1', '2', '3', '4', '5']
+
+/** Node `a` publishes to the group `g`, whose members are on `PEERS`. */
+class Cluster {
+  readonly clock = new VirtualClock()
+  readonly remote = new HashedRemoteIndex('test')
+  readonly delivered: string[] = []
+  readonly #network = new FaultFreeMesh(this.clock)
+  readonly #nodes = ['a', ...PEERS].map(
+    (nodeId, i) =>
+      new ForwardingNode({
+        network: this.#network,
+        clock: this.clock,
+        nodeId,
+        incarnation: i + 1,
+        ...(nodeId === 'a' && { remote: this.remote }),
+      }),
+  )
+
+  node(nodeId: string): ForwardingNode {
+    return this.#nodes.find(({ address }) => address.nodeId === nodeId) ?? assert.fail()
+  }
+
+  async link(offline?: string): Promise<void> {
+    const live = this.#nodes.filter(({ address }) => address.nodeId !== offline)
+    for (const node of live) node.know(...live.filter(other => other !== node))
+    await this.clock.advance(100)
+  }
+
+  subscribe(nodeId: string): void {
+    this.node(nodeId).index.add({
+      group: 'g',
+      filter: 't',
+      qos: 2,
+      noLocal: false,
+      retainAsPublished: false,
+      subscriptionIdentifiers: [],
+      subscriber: {
+        clientId: `member-${nodeId}`,
+        isConnected: true,
+        canTakeShared: true,
+        hasRoomFor: () => true,
+        deliver: ({ payload }) => void this.delivered.push(Buffer.from(payload).toString()),
+      },
+    })
+  }
+
+  /** Writes a complete repair to the sender's index. */
+  learn(nodeId: string, members: number): void {
+    const interest = this.remote.node(nodeId)
+    interest.begin(SEGMENT_BITS)
+    interest.clearPatterns()
+    interest.setPattern('g', 't', members)
+    interest.setKnown(true)
+  }
+
+  discard(nodeId: string): void {
+    this.remote.node(nodeId).setKnown(false)
+    this.remote.node(nodeId).clearPatterns()
+  }
+
+  async publish(qos: QoS, waitMs = 2000): Promise<void> {
+    const acceptance = qos === 0 ? undefined : new CountedAcceptance()
+    for (const payload of PAYLOADS) this.node('a').router.publish(publication(payload, qos), acceptance)
+    await this.clock.advance(waitMs)
+  }
+
+  assertDeliveredOnce(): void {
+    assert.deepEqual(this.delivered.toSorted(), PAYLOADS)
+  }
+}
+
+describe('A shared subscription on nodes whose interest was discarded', () => {
+  let cluster: Cluster
+
+  beforeEach(async () => {
+    cluster = new Cluster()
+    await cluster.link()
+    for (const nodeId of PEERS) cluster.learn(nodeId, nodeId === 'd' ? 0 : 1)
+    for (const nodeId of PEERS) cluster.discard(nodeId)
+  })
+
+  for (const qos of [1, 2] as const) {
+    for (const holders of [PEERS, ['b', 'c'], ['b'], ['c'], ['d']])
+      it(`gets each QoS ${qos} message once if its members are now on ${holders.join(', ')}`, async () => {
+        for (const nodeId of holders) cluster.subscribe(nodeId)
+        await cluster.publish(qos)
+        cluster.assertDeliveredOnce()
+      })
+
+    it(`gets each QoS ${qos} message when its only member's node, not known to have one, returns`, async () => {
+      cluster.subscribe('d')
+      await cluster.link('d')
+      await cluster.publish(qos)
+      await cluster.link()
+      await cluster.clock.advance(2000)
+      cluster.assertDeliveredOnce()
+    })
+
+    it(`gets each QoS ${qos} message through a new member on a node that has just refused`, async () => {
+      cluster.learn('d', 0)
+      await cluster.publish(qos, 200) // the group has no members, so every attempt is refused
+      cluster.subscribe('b')
+      cluster.learn('b', 1)
+      await cluster.publish(qos)
+      cluster.assertDeliveredOnce()
+    })
+
+    it(`gets each QoS ${qos} message on a third node if earlier refusals have expired`, async () => {
+      cluster.subscribe('d')
+      const { clock } = cluster
+      const now = clock.now.bind(clock)
+      const { router, forwarder } = cluster.node('a')
+      let skewMs = 0
+      clock.now = () => now() + skewMs
+      forwarder.onUndelivered((...undelivered) => {
+        skewMs += limits.sharedRefusalMs + 1
+        router.redispatch(...undelivered)
+      })
+      router.publish(publication('0', qos), new CountedAcceptance())
+      await clock.advance(2000)
+      assert.deepEqual(cluster.delivered, ['0'])
+    })
+  }
+
+  it('gets each QoS 2 message once while repairs are incomplete', async () => {
+    for (const nodeId of PEERS) cluster.subscribe(nodeId)
+    for (const nodeId of PEERS) cluster.discard(nodeId)
+    await cluster.publish(2)
+    cluster.assertDeliveredOnce()
+  })
+
+  for (const qos of [0, 1, 2] as const)
+    it(`gets each QoS ${qos} message through a known member instead of the former ones`, async () => {
+      cluster.subscribe('d')
+      cluster.learn('d', 1)
+      await cluster.publish(qos)
+      cluster.assertDeliveredOnce()
+    })
+
+  it('has exactly the announced members once the interest is known again', () => {
+    cluster.learn('b', 3)
+    cluster.learn('c', 0)
+    const [group] = cluster.remote.matchShared('t') ?? []
+    assert.deepEqual([group?.members, group?.offline], [new Map([['b', 3]]), undefined])
+  })
+
+  it('is forgotten with its nodes', () => {
+    cluster.remote.clear('b')
+    cluster.remote.clear('c')
+    assert.deepEqual(cluster.remote.matchShared('t'), [])
+  })
+
+  it('stays routed from the moment a new incarnation replaces a member until its interest is known', async () => {
+    const world = new InterestWorld()
+    const sender = world.join('a', 1)
+    const first = world.join('b', 2)
+    first.share('g', 't', 1)
+    await world.advance(2000)
+    await first.die()
+    world.join('b', 3)
+    assert.deepEqual([sender.index.unknownNodes, sender.index.matchShared('t')?.length], [['b'], 1])
+    await world.advance(2000)
+    assert.deepEqual([sender.index.unknownNodes, sender.index.matchShared('t')], [[], []])
+  })
+})
