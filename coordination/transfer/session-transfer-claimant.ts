@@ -246,7 +246,7 @@ export class TransferClaimant {
   }
 
   #complete(id: number, pending: PendingRequest): void {
-    this.#arrivals.whenStaged(() => {
+    this.#arrivals.whenStaged(pending.clientId, () => {
       if (this.#requests.get(id) !== pending) return
       const { clientId, nodeId, token } = pending
       this.#staged.set(clientId, { nodeId, token })

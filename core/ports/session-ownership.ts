@@ -226,8 +226,8 @@ export interface ArrivingSessions {
   stage(clientId: ClientId, parts: readonly SessionPart[]): boolean
   /** Discards the staged state, if any, after a failed claim. */
   discard(clientId: ClientId): void
-  /** Calls back, never synchronously, when everything staged so far is on disk. */
-  whenStaged(done: () => void): void
+  /** Calls back, never synchronously, when the complete snapshot is on disk. Sends its pending forwards first, so call it only once. */
+  whenStaged(clientId: ClientId, done: () => void): void
 }
 
 /** One frame of a migration tail: messages that were queued on an old owner or reached it during the migration. */

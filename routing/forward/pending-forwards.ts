@@ -2,8 +2,8 @@
  * Transfers a publisher's pending forwards in this node's outboxes when its session migrates, so that its later publications cannot
  * overtake them (PROTOCOL 5.5).
  *
- * The new owner sends them first, under their original ids, and the old owner keeps its copies. Receivers drop duplicates, so a crash
- * during the transfer affects only ordering. Messages for shared subscriptions are not transferred, and nothing is if `of` exceeds its
+ * The new owner sends them first, under their original ids, and the old owner keeps its copies. Receivers drop duplicates, so the
+ * migration may still fail afterwards. Messages for shared subscriptions are not transferred, and nothing is if `of` exceeds its
  * limits or cannot read an outbox.
  */
 import { errorMessage } from '../../core/errors.ts'

@@ -8,7 +8,6 @@
 import { CountingAcceptance } from '../../../core/counting-acceptance.ts'
 import { compareTokens, type ClientId, type FencingToken, type Incarnation } from '../../../core/ids.ts'
 import type { MessageId } from '../../../core/publication.ts'
-import type { PendingForward } from '../../../core/ports/routing.ts'
 import type {
   SessionPart,
   SessionRecord,
@@ -24,6 +23,9 @@ import { StagedSession } from './staged-session.ts'
 import { closeFinishedTails } from './tail-marks.ts'
 import { TailMerger } from './tail-merger.ts'
 import type { SessionComponents } from '../session/session-components.ts'
+
+/** Longer than the default accept timeout, after which forwards are spooled. Keeps a full outbox from blocking the claim. */
+const FORWARDS_WAIT_MS = 1500
 
 export class SessionArrivals implements ArrivingSessions {
   readonly #services: ConnectionServices
@@ -70,8 +72,29 @@ export class SessionArrivals implements ArrivingSessions {
     if (this.#staged.delete(clientId)) this.#services.journal.discardStaged(clientId)
   }
 
-  whenStaged(done: () => void): void {
-    this.#components.commits.whenCommitted(() => this.#services.reader.whenAllRead(done))
+  whenStaged(clientId: ClientId, done: () => void): void {
+    this.#takeOverForwards(clientId, () =>
+      this.#components.commits.whenCommitted(() => this.#services.reader.whenAllRead(done)),
+    )
+  }
+
+  /**
+   * Calls `done` when the client's pending forwards are accepted or in an outbox, or on timeout. They are not journaled with the session,
+   * so this must precede the claim. If the claim fails, they are only duplicates of those that the old owner sends.
+   */
+  #takeOverForwards(clientId: ClientId, done: () => void): void {
+    const staged = this.#staged.get(clientId)
+    if (staged === undefined || staged.pendingForwards.length === 0) return done()
+    const settlement = (staged.settlement = new CountingAcceptance())
+    const proceed = (): void => {
+      timer.cancel()
+      settlement.whenSettled(() => undefined)
+      done()
+    }
+    const timer = this.#services.clock.schedule(FORWARDS_WAIT_MS, proceed)
+    this.#services.router.takeOver(clientId, staged.pendingForwards, settlement)
+    settlement.whenSettled(proceed)
+    settlement.settle()
   }
 
   /** True if any session is staged; its ownership record may already name this node. */
@@ -112,7 +135,7 @@ export class SessionArrivals implements ArrivingSessions {
     this.#staged.delete(clientId)
     const { journal, router } = this.#services
     const { held, orphans, waits } = this.#components
-    const { record, subscriptions, queue, received, known, will, sent } = staged
+    const { record, subscriptions, queue, received, known, will, sent, settlement } = staged
     const marks = record.tails ?? []
     const own = marks.find(
       ({ token: at, from }) => from !== staged.origin.nodeId && this.#isOwn(clientId, at),
@@ -154,7 +177,11 @@ export class SessionArrivals implements ArrivingSessions {
     held.put(session)
     orphans.takeDenied(session)
     held.wentOffline(session)
-    this.#takeOver(session, staged.pendingForwards)
+    if (settlement !== undefined) {
+      // If the wait for the pending forwards timed out, the session's next migration must wait for them.
+      session.publications.awaitSettlement(settlement)
+      settlement.whenSettled(() => session.publications.settled(settlement))
+    }
     // An unclaimed session is activated at start-up, before routes can propagate, so its wait starts with the first tail frame.
     if (isClaimed) waits.awaitRoutes(session, arrival)
     return session
@@ -174,17 +201,6 @@ export class SessionArrivals implements ArrivingSessions {
     for (const id of record.beyond ?? []) gaps.fill(id)
     session.history.gaps = gaps.isEmpty ? undefined : gaps
     if (seen !== undefined) session.history.trackGapsFrom(seen)
-  }
-
-  /** Takes over the client's pending forwards before it can publish on this node. */
-  #takeOver(session: Session, forwards: readonly PendingForward[]): void {
-    if (forwards.length === 0) return
-    // The session's next migration waits until these forwards are accepted or in an outbox. It waits for the journal commit anyway.
-    const settlement = new CountingAcceptance()
-    session.publications.awaitSettlement(settlement)
-    settlement.whenSettled(() => session.publications.settled(settlement))
-    this.#services.router.takeOver(session.clientId, forwards, settlement)
-    settlement.settle()
   }
 
   /** After a restart, resumes a migrated session's deduplication and its wait for migration tails. */

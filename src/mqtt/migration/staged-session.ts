@@ -4,6 +4,7 @@
  *
  * Invariant: all parts are valid for a session, and the messages are sorted by position.
  */
+import type { CountingAcceptance } from '../../../core/counting-acceptance.ts'
 import { limits } from '../../../core/limits.ts'
 import type { PendingForward } from '../../../core/ports/routing.ts'
 import type {
@@ -30,6 +31,8 @@ export class StagedSession {
   readonly received: ReceivedRecord[] = []
   readonly known: KnownRecord[] = []
   readonly pendingForwards: PendingForward[] = []
+  /** Settles when `pendingForwards` are accepted or in an outbox. */
+  settlement: CountingAcceptance | undefined
   will: WillRecord | undefined
   #pendingForwardBytes = 0
 

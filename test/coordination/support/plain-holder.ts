@@ -43,7 +43,7 @@ export function plainHolder(
       begin() {},
       stage: () => true,
       discard() {},
-      whenStaged(done) {
+      whenStaged(_clientId, done) {
         done()
       },
       ...overrides.arrivals,

@@ -136,6 +136,58 @@ describe('A publisher that migrates between nodes', function () {
     assert.deepEqual(textsOf(received), range(10))
   })
 
+  /** Publishes on the restarted new owner while the old owner still cannot reach the subscriber's node. */
+  async function assertOrderAfterRestart(received: MemoryClient): Promise<void> {
+    await cluster.kill(b)
+    publish(await publisher(await cluster.restart(b)), 5, 2)
+    await cluster.advance(1000)
+    a.gate.release('c')
+    await cluster.advance(1000)
+    assert.deepEqual(textsOf(received), range(10))
+  }
+
+  async function leavePendingForwards(): Promise<MemoryClient> {
+    const received = await subscriber(c, 2)
+    const first = await publisher(a)
+    a.gate.hold('c')
+    publish(first, 5, 2)
+    await cluster.advance(ACCEPT_TIMEOUT_MS + 500)
+    return received
+  }
+
+  it('delivers its messages in order if the new owner crashes before it activates the session', async () => {
+    const received = await leavePendingForwards()
+    const claim = b.claims.claim.bind(b.claims)
+    b.claims.claim = request => claim(request).then(() => new Promise(() => undefined))
+    b.dial('p')
+    await cluster.advance(500)
+    assert.equal(cluster.recordOf('p')?.node, 'b')
+    assert.ok(b.broker.sessions.arrivals.isStaged('p'))
+    await assertOrderAfterRestart(received)
+  })
+
+  it('delivers its messages in order if the new owner has a slow link and crashes right after CONNACK', async () => {
+    const received = await leavePendingForwards()
+    b.gate.delay('c', 500)
+    const moved = b.dial('p')
+    await until(cluster, 'it has moved', () => moved.of('connack').length > 0)
+    await assertOrderAfterRestart(received)
+  })
+
+  it('delivers its messages once and in order if the migration fails after the snapshot', async () => {
+    const received = await leavePendingForwards()
+    b.gate.delay('c', 500)
+    b.dial('p')
+    await cluster.advance(200)
+    await cluster.kill(b)
+    await cluster.advance(1000)
+    assert.equal(cluster.recordOf('p')?.node, 'a')
+    publish(await publisher(a), 5, 2)
+    a.gate.release('c')
+    await cluster.advance(1000)
+    assert.deepEqual(textsOf(received), range(10))
+  })
+
   it('cannot migrate a second time while its new owner waits for a peer to accept its pending forwards', async () => {
     const received = await subscriber(c, 1)
     const first = await publisher(a)
@@ -143,7 +195,9 @@ describe('A publisher that migrates between nodes', function () {
     publish(first, 5, 1)
     await cluster.advance(ACCEPT_TIMEOUT_MS + 500)
     b.gate.hold('c')
-    await publisher(b)
+    const moved = b.dial('p')
+    await cluster.advance(2000)
+    assert.equal(moved.of('connack')[0]?.reasonCode, 0)
     const back = cluster.acknowledging(a.dial('p'))
     await cluster.advance(1000)
     assert.equal(back.of('connack').length, 0)
