@@ -166,6 +166,31 @@ describe('A publisher that migrates between nodes', function () {
     await assertOrderAfterRestart(received)
   })
 
+  it('delivers its messages in order if all nodes crash before activation and the old owner returns last', async () => {
+    await subscriber(c, 1)
+    const first = await publisher(a)
+    await cluster.kill(c)
+    publish(first, 5, 1)
+    await cluster.advance(100)
+    const claim = b.claims.claim.bind(b.claims)
+    b.claims.claim = request => claim(request).then(() => new Promise(() => undefined))
+    b.dial('p')
+    await until(cluster, 'the record names the new owner', () => cluster.recordOf('p')?.node === 'b')
+    assert.ok(b.broker.sessions.arrivals.isStaged('p'))
+    await cluster.kill(b)
+    await cluster.kill(a)
+    const restarted = await cluster.restart(b)
+    // The test cluster does not tell a starting node about offline members.
+    for (const nodeId of ['a', 'c']) restarted.forwarder.peers.expectBack(nodeId)
+    publish(await publisher(restarted), 5, 1)
+    await cluster.advance(100)
+    const received = cluster.acknowledging((await cluster.restart(c)).dial('s'))
+    await cluster.advance(3000)
+    await cluster.restart(a)
+    await cluster.advance(3000)
+    assert.deepEqual(textsOf(received), range(10))
+  })
+
   it('delivers its messages in order if the new owner has a slow link and crashes right after CONNACK', async () => {
     const received = await leavePendingForwards()
     b.gate.delay('c', 500)
