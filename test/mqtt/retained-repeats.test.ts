@@ -493,6 +493,54 @@ describe('A subscriber’s last retained write', () => {
         assert.deepEqual(payloadsOf(await receiveAll(harness, other)), ['stored'])
       })
 
+      describe('and that is an old deletion from another session’s queue', () => {
+        let deletion: RetainedEntry
+        let older: RetainedEntry
+
+        function sendDeletionToOther(): void {
+          const session = harness.broker.sessions.held.get('other') ?? assert.fail()
+          const subscription = session.subscriptions.get('#') ?? assert.fail()
+          harness.broker.repeats.sentFromQueue(session, deletion, subscription)
+        }
+
+        async function agreeWithPeers(): Promise<void> {
+          const sharing = { agreedAgoMs: 0, storedUnrouted: () => false, hasDeliveredNewer: () => false }
+          const lookups = { recentOf: () => undefined, mayBeAhead: () => false }
+          Object.assign(harness.broker.retained, { sharing: { ...sharing, ...lookups } })
+          Object.assign(harness.forwarder, {
+            whenFlushed: (onProgress: (offline: []) => void) => onProgress([]),
+          })
+          await harness.clock.advance(10_000)
+        }
+
+        beforeEach(async () => {
+          await harness.subscribe(await harness.connect('other'), '#')
+          const time = timeOfWallMs(harness.clock.wallNow() - 2 * harness.broker.retained.tombstoneTtlMs)
+          deletion = entryOf('', 1, time)
+          older = entryOf('older', 1, time - 1)
+        })
+
+        it('is that deletion after anti-entropy has discarded the message', async () => {
+          harness.broker.retained.apply(older)
+          forward(older)
+          assert.deepEqual(await received(), ['older'])
+          harness.broker.retained.discardOutdated(older)
+          sendDeletionToOther()
+          await agreeWithPeers()
+          assert.deepEqual(await received(), ['older', ''])
+        })
+
+        for (const isForwarded of [false, true])
+          it(`is a single deletion after an older forward, if its own forward ${isForwarded ? 'follows' : 'is lost'}`, async () => {
+            sendDeletionToOther()
+            forward(older)
+            assert.deepEqual(await received(), ['older'])
+            if (isForwarded) forward(deletion)
+            await agreeWithPeers()
+            assert.deepEqual(await received(), ['older', ''])
+          })
+      })
+
       it('is the stored one after an older deletion has been repeated', async () => {
         const [oldest, deletion, stored] = entriesOf(1, 'oldest', '', 'stored')
         await harness.clock.advance(20_000)

@@ -321,7 +321,11 @@ export class RetainedRepeats implements RepeatPort {
     for (const match of index.match(topic, false)) {
       const session = match.subscriber
       if (!(session instanceof Session) || !due.has(session)) continue
-      if (this.#stored.isStillToArrive(write, session)) continue
+      if (this.#stored.isStillToArrive(write, session)) {
+        // The forward may be lost or predate the subscription, and anti-entropy does not bring a deletion whose tombstone is gone.
+        if (write.payload.length === 0) this.#doubted.add(write as RetainedEntry, [session])
+        continue
+      }
       const isOwn = this.#retained.publishedBy(session.clientId)(write)
       const message = isOwn ? { ...write, publisher: session.clientId } : write
       // A repeat must not displace a message. One that an empty queue cannot take is given up.

@@ -64,7 +64,7 @@ export class StoredWrites {
     this.#ahead.set(write.topic, { write, sentBy })
   }
 
-  /** True for a write that only other sessions have brought along. This one will get its forward. */
+  /** True for a write that only other sessions have brought along. This one may still get its forward. */
   isStillToArrive(write: Publication, session: Recipient): boolean {
     const ahead = this.#ahead.get(write.topic)
     return ahead !== undefined && ahead.write.stamp === write.stamp && ahead.sentBy?.has(session) === false
