@@ -65,6 +65,7 @@ export class MigrationNode {
   readonly handoffOwner: HandoffOwner
   readonly transport: MeshTransport
   readonly store: CutOffStore
+  readonly localStore: SimStore
   readonly journal: StoreSessionJournal
   readonly local: LocalRouter
   readonly forwarder: PeerForwarder
@@ -103,7 +104,8 @@ export class MigrationNode {
     this.store = new CutOffStore(cluster.service.connect(), clock)
     this.transport = cluster.network.transport(nodeId)
     const index = new TrieLocalIndex()
-    const writer = new JournalWriter(new SimStore({ clock, disk }))
+    this.localStore = new SimStore({ clock, disk })
+    const writer = new JournalWriter(this.localStore)
     this.journal = new StoreSessionJournal(writer)
     const random = new SeededRandom(incarnation)
     const tickets = new SharedTickets('round-robin', random)

@@ -152,7 +152,6 @@ export class SessionArrivals implements ArrivingSessions {
       // The session is returning to this node. Messages routed here before it left may still arrive. Later owners' watermarks may
       // cover them although the session never received them, so the watermarks from before it left apply.
       session.history.watermarks = replaced?.history.readWatermarks().watermarks
-      session.history.ignoreTailWatermarks()
       if (own.isPassed !== true || own.unflushedNodes !== undefined) waits.late(clientId, [own])
     }
     const isRouted = own !== undefined && replaced?.departure?.isWithdrawn !== true
@@ -163,7 +162,9 @@ export class SessionArrivals implements ArrivingSessions {
     journal.atomically(() => {
       // The replaced session's queue is not merged into the arriving one, so its shared-subscription messages are redistributed.
       if (own === undefined && replaced !== undefined) orphans.add(replaced, replaced.orphanedMessages())
+      // The new session must not write before this call: the journal would store that write with the replaced session's rows.
       journal.activateStaged(session.record())
+      if (own !== undefined) session.history.ignoreTailWatermarks()
       // If the session returned before this node had forwarded all its messages, merge the remaining ones.
       const places = new TailMerger(session, own, this.#services)
       for (const message of replaced?.queue.waitingFrom(own?.position ?? Infinity) ?? []) {

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { limits } from '../../../core/limits.ts'
 import { FIRST_WILL_NUMBER } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
+import { until } from '../../contract/harness.ts'
 import { MigrationCluster, textsOf, type MigrationNode } from '../../support/migration-cluster.ts'
 import type { MemoryClient } from '../support/memory-stream.ts'
 
@@ -60,6 +61,37 @@ describe('A migrating session with a long queue', function () {
     assert.deepEqual(texts.slice(0, COUNT), range(0, COUNT))
     assert.deepEqual(texts.slice(COUNT).sort(), range(COUNT, COUNT + 2)) // from two publishers, so unordered
     assert.deepEqual(holders(), ['b'])
+  })
+
+  it('keeps its queue if it returns during the transfer and the node crashes after the first write of the activation', async () => {
+    await queued(1)
+    b.broker.sessions.tails.take = () => 'later'
+    b.dial('x')
+    await cluster.advance(200)
+    assert.equal(cluster.recordOf('x')?.node, 'b')
+    assert.equal(waitingAt(b), limits.snapshotMessagesMax)
+
+    const { localStore } = a
+    const { arrivals } = a.broker.sessions
+    const append = localStore.append.bind(localStore)
+    const activate = arrivals.activate.bind(arrivals)
+    let isCommitted = false
+    arrivals.activate = (...parameters) => {
+      localStore.append = batch => {
+        localStore.append = () => localStore.appended + 1 // later batches never reach the disk
+        const sequence = append(batch)
+        void localStore.flush().then(() => (isCommitted = true))
+        return sequence
+      }
+      return activate(...parameters)
+    }
+    a.dial('x')
+    await until(cluster, 'the first write is committed', () => isCommitted)
+    await cluster.kill(a)
+
+    const client = await connectAndResume(await cluster.restart(a))
+    await cluster.advance(3000)
+    assert.deepEqual(textsOf(client), range(0, COUNT))
   })
 
   it('receives a will at the end of its queue once, even if the will is republished meanwhile', async () => {
