@@ -4,7 +4,7 @@ import { generate } from 'mqtt-packet'
 import { timeOfWallMs } from '../../core/hybrid-clock.ts'
 import { limits } from '../../core/limits.ts'
 import type { RetainedEntry } from '../../core/ports/retained.ts'
-import type { MessageId } from '../../core/publication.ts'
+import type { MessageId, Publication } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
 import { repeatOf, withQueuedStamp } from '../../core/retained/queued-stamp.ts'
 import { withoutPayload } from '../../core/retained/retained-entry.ts'
@@ -261,6 +261,44 @@ describe('A subscriber’s last retained write', () => {
         reader = await harness.connect('reader', PERSISTENT)
         assert.deepEqual(await received(), ['a', 'b', 'stored'])
       })
+
+      for (const [what, isOnDisk, hasRepeat] of [
+        ['in the snapshot', false, false],
+        ['in the snapshot, with its repeat', false, true],
+        ['on disk', true, false],
+      ] as const)
+        it(`is queued once for the next owner if it has been sent and an older write waits ${what}`, async () => {
+          harness = new MqttHarness({ inflightMax: 1, queueWindow: 4 })
+          device = await harness.connect('device')
+          reader = await harness.connect('reader', PERSISTENT)
+          await harness.subscribe(reader, '#')
+          const { retained, sessions } = harness.broker
+          openTail()
+          await write('stored', 1)
+          for (let count = isOnDisk ? 20 : 1; count > 0; count--) await publish(harness, device, 'other', 'a')
+          await acknowledge(0)
+          deliverWrite('older', -10_000_000)
+          const stamp = retained.entryOf('status')?.stamp ?? assert.fail()
+          if (hasRepeat) addRepeat({ ...entryOf('stored', 1, 0), stamp })
+          session().history.tails = []
+          await harness.settle()
+
+          const migrated: Publication[] = []
+          sessions.departures.freeze('reader', session().token, 'next', ({ parts }) => {
+            for (const part of parts)
+              if (part.type === 'entry' && 'publication' in part.entry) migrated.push(part.entry.publication)
+          })
+          for (let page = 0, position = session().departure?.nextPosition ?? 0; page < 20; page++) {
+            await harness.settle()
+            for (const message of sessions.departures.tail('reader', position, 4).messages) {
+              migrated.push(message.publication)
+              position = message.position + 1
+            }
+            sessions.departures.tailStored('reader', position)
+          }
+          const payloads = migrated.map(({ payload }) => Buffer.from(payload).toString())
+          assert.deepEqual(payloads.slice(isOnDisk ? 20 : 1), ['older', 'stored'])
+        })
 
       it('is queued for the next owner if the session leaves while other messages wait', async () => {
         await write('stored', 1)

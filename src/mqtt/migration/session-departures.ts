@@ -169,7 +169,8 @@ export class SessionDepartures implements DepartingSessions {
   }
 
   #snapshotOf(session: Session, nextPosition: number): SessionSnapshot {
-    const { router } = this.#services
+    const { router, repeats } = this.#services
+    for (const message of session.queue.waitingBetween(0, nextPosition)) repeats.migrating(session, message)
     session.history.widenGaps()
     const { watermarkGroup: _group, arrivedAfter = 0, ...record } = session.record()
     const outlived = session.outlived?.filter(incarnation => incarnation > arrivedAfter) ?? []
@@ -254,6 +255,7 @@ export class SessionDepartures implements DepartingSessions {
     const held = waiting.findIndex(({ storeSequence }) => storeSequence > committed)
     const free = held < 0 ? waiting : waiting.slice(0, held)
     const messages = free.filter(hasPublication).filter(message => message.position < firstStored)
+    for (const message of messages) this.#services.repeats.migrating(session, message)
     const hasMore = held >= 0 || waiting.length === messagesMax || firstStored < Infinity
     return { messages, hasMore, isHeld: held === 0 }
   }

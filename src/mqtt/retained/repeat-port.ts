@@ -2,6 +2,7 @@ import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { LocalDelivery } from '../../../core/ports/routing.ts'
 import type { Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
+import type { QueuedMessage } from '../session/delivery-queue.ts'
 import type { IdentifiedCopy } from '../session/session-client.ts'
 
 export type Recipient = Pick<LocalDelivery, 'isConnected' | 'tails'>
@@ -25,6 +26,8 @@ export interface RepeatPort {
   caughtUp(session: Recipient): void
   /** Queues the session's pending repeats, so that they migrate with it. */
   flush(session: Recipient): void
+  /** A departing session passes a waiting message to its next owner, in the snapshot or the tail. */
+  migrating(session: Recipient, message: QueuedMessage): void
   /** Queues a departing session's postponed repeats and then calls `done`. All members must have flushed up to `flushedAtMs`. */
   drain(session: Recipient, flushedAtMs: number, done: () => void): void
   /** The session has ended or left. */

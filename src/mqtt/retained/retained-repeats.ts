@@ -15,6 +15,7 @@ import type { QoS } from '../../../core/qos.ts'
 import { isQueuedRepeat, queuedStampOf, repeatOf } from '../../../core/retained/queued-stamp.ts'
 import { compareStamps, isTombstone } from '../../../core/retained/retained-entry.ts'
 import type { MqttServices } from '../mqtt-services.ts'
+import type { QueuedMessage } from '../session/delivery-queue.ts'
 import type { IdentifiedCopy } from '../session/session-client.ts'
 import { Session } from '../session/session.ts'
 import { DoubtedWrites } from './doubted-writes.ts'
@@ -172,16 +173,25 @@ export class RetainedRepeats implements RepeatPort {
 
   /** A tail may still bring the stored write after older messages, which a repeat must not overtake. It brings none at QoS 0. */
   caughtUp(session: Recipient): void {
-    if (!hasTails(session)) return this.flush(session)
     const topics = this.#outdated.get(session)
     for (const topic of [...(topics ?? [])])
-      if (this.#stored.latestOf(topic)?.qos === 0 && topics?.delete(topic) === true)
+      if ((!hasTails(session) || this.#stored.latestOf(topic)?.qos === 0) && topics?.delete(topic) === true)
         this.#repeat(session, topic)
+    if (!hasTails(session)) this.forget(session)
   }
 
   flush(session: Recipient): void {
     for (const topic of this.#outdated.get(session) ?? []) this.#repeat(session, topic)
-    this.forget(session)
+  }
+
+  /** The next owner cannot tell that the stored write has been sent. It would keep the repeat in memory, and lose it in a crash. */
+  migrating(session: Recipient, { publication, target }: QueuedMessage): void {
+    if (publication === undefined || target !== undefined) return
+    const last = this.#lastSent.get(session)?.get(publication.topic)?.stamp
+    const stamp = last && queuedStampOf(publication)
+    if (last === undefined || stamp === undefined || this.isOutdated({ ...publication, stamp: last })) return
+    if (this.isOutdated({ ...publication, stamp })) this.#repeat(session, publication.topic, true)
+    else this.#settle(session, publication.topic)
   }
 
   drain(session: Recipient, flushedAtMs: number, done: () => void): void {
