@@ -164,7 +164,7 @@ export interface RetainedReplica {
   readonly tombstoneTtlMs: number
   readonly tombstones: {
     wasDeleted(entry: RetainedEntry): boolean
-    droppedAfter(message: RetainedEntry): RetainedEntry | undefined
+    droppedOf(topic: string): RetainedEntry | undefined
   }
   /** Number of entries, including tombstones. */
   readonly entryCount: number

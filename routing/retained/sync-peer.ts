@@ -2,7 +2,7 @@ import { limits } from '../../core/limits.ts'
 import type { Member } from '../../core/ports/membership.ts'
 import type { RetainedEntry } from '../../core/ports/retained.ts'
 import { RateLimit } from '../../core/rate-limit.ts'
-import { isTombstone } from '../../core/retained/retained-entry.ts'
+import { compareStamps, isTombstone } from '../../core/retained/retained-entry.ts'
 import type { FramePump } from '../wire/frame-pump.ts'
 import { encodeRetainedFrame, type RetainedFrame } from '../wire/retained-frame-codec.ts'
 import { entryFrames, frameOf } from './entry-frames.ts'
@@ -101,8 +101,8 @@ export class SyncPeer implements PassPeer {
     const { replica } = this.#context
     if (isTombstone(message) || replica.entryOf(message.topic) !== undefined) return false
     if (this.coverage.isDeletedIfUnknownHere(message.stamp)) return true
-    const deletion = replica.tombstones.droppedAfter(message)
-    if (deletion === undefined) return false
+    const deletion = replica.tombstones.droppedOf(message.topic)
+    if (deletion === undefined || compareStamps(deletion.stamp, message.stamp) <= 0) return false
     const frame = frameOf(this.#context, deletion)
     this.pump.add([frame], frame.length)
     return true

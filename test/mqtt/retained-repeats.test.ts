@@ -713,6 +713,21 @@ describe('A subscriber’s last retained write', () => {
         reader = await harness.connect('reader', PERSISTENT)
         assert.deepEqual(await received(), ['older'])
       })
+
+    it('is not followed by a deletion if the stored one expires and is swept before its repeat', async () => {
+      const { retained, repeats, sessions } = harness.broker
+      const session = sessions.held.get('reader') ?? assert.fail()
+      const older = entryOf('older', 1, retained.hybridClock.next())
+      await write('expiring', 1, { properties: { messageExpiryInterval: 1 } })
+      await harness.clock.advance(1000)
+      session.history.tails = [{ from: 'previous', token: { epoch: 1, revision: 1 }, position: 0 }]
+      repeats.sentFromQueue(session, older, session.subscriptions.get('#') ?? assert.fail())
+      retained.sweep(Infinity)
+      await harness.settle()
+      assert.ok(retained.tombstones.droppedOf('status'))
+      repeats.flush(session)
+      assert.deepEqual(await received(), ['expiring'])
+    })
   })
 
   for (const isIndexShared of [false, true])

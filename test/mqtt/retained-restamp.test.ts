@@ -46,11 +46,11 @@ describe('a dropped tombstone after the clock has stepped back', () => {
     const message = { ...brokerMessage('t', 'new', 1, true), stamp: { origin, time: time - 1 } }
     retained.sweep(Infinity)
     await harness.settle()
-    assert.ok(retained.tombstones.droppedAfter(message))
+    assert.ok(retained.tombstones.wasDeleted(message))
 
     const wallNow = clock.wallNow.bind(clock)
     clock.wallNow = () => wallNow() - 116_000
     retained.clockConfirmed()
-    assert.equal(retained.tombstones.droppedAfter(message), undefined)
+    assert.equal(retained.tombstones.droppedOf('t'), undefined)
   })
 })

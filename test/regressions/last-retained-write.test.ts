@@ -255,6 +255,23 @@ describe('A subscriber’s last retained write after a long outage', () => {
     assert.deepEqual(received(), ['writer-1', ''])
   })
 
+  for (const isPeerDown of [false, true])
+    it(`is a remembered deletion that is swept before its repeat${isPeerDown ? ', while a node is down' : ''}`, async () => {
+      await start()
+      const { retained } = brokerOf(world.node('node-0')).mqtt
+      await deleteDuringPartition({ isForgotten: false })
+      for (let step = 0; step < 4000 && retained.tombstones.size === 0; step++) await world.clock.advance(10)
+      assert.equal(retained.tombstones.size, 1)
+      assert.deepEqual(received(), ['writer-1'])
+      retained.sweep()
+      if (isPeerDown) {
+        world.node('node-2').shouldRestart = false
+        world.node('node-2').crash('killed by the test')
+      }
+      await world.clock.advance(40_000)
+      assert.deepEqual(received(), ['writer-1', ''])
+    })
+
   it('is a deleted message that has returned after its tombstone', async () => {
     await start()
     await world.subscribe('local', 'node-1', 'light')

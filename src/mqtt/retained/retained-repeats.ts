@@ -370,7 +370,7 @@ export class RetainedRepeats implements RepeatPort {
   /** No write from before `flushedAtMs` is still to be forwarded, except from an offline node's outbox. */
   #endWait(topic: string, flushedAtMs: number, hasOfflineNodes: boolean): void {
     const ageMsMin = this.#services.clock.now() - flushedAtMs + FLUSH_DELAY_MS
-    const write = this.#stored.latestOf(topic)
+    const write = this.#stored.latestOf(topic) ?? this.#retained.tombstones.droppedOf(topic)
     if (write !== undefined && this.#retained.hybridClock.ageMs(write.stamp.time) < ageMsMin)
       this.#scheduleFlush()
     else if (!hasOfflineNodes || write?.qos === 0) {

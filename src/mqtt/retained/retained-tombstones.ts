@@ -47,7 +47,8 @@ export class RetainedTombstones {
   }
 
   noteDropped(tombstone: RetainedEntry, atMs: number): void {
-    this.#dropped.set(tombstone.topic, { tombstone: tombstoneOf(tombstone), atMs })
+    const kept = tombstone.isExpiry === true ? expiryOf(tombstone) : tombstoneOf(tombstone)
+    this.#dropped.set(tombstone.topic, { tombstone: kept, atMs })
     evictOldest(this.#dropped, DROPPED_TOPICS_MAX)
   }
 
@@ -55,16 +56,14 @@ export class RetainedTombstones {
     for (const [topic, { atMs }] of this.#dropped) if (nowMs - atMs >= DROPPED_MS) this.#dropped.delete(topic)
   }
 
-  /** True if a recently dropped tombstone has replaced the write. */
-  wasDeleted({ topic, stamp }: RetainedEntry): boolean {
-    const dropped = this.#dropped.get(topic)?.tombstone.stamp
-    return dropped !== undefined && compareStamps(dropped, stamp) >= 0
+  droppedOf(topic: string): RetainedEntry | undefined {
+    return this.#dropped.get(topic)?.tombstone
   }
 
-  /** Returns the recently dropped tombstone of a later write to the message's topic. */
-  droppedAfter({ topic, stamp }: RetainedEntry): RetainedEntry | undefined {
-    const dropped = this.#dropped.get(topic)?.tombstone
-    return dropped !== undefined && compareStamps(dropped.stamp, stamp) > 0 ? dropped : undefined
+  /** True if a recently dropped tombstone has replaced the write. */
+  wasDeleted({ topic, stamp }: RetainedEntry): boolean {
+    const dropped = this.droppedOf(topic)?.stamp
+    return dropped !== undefined && compareStamps(dropped, stamp) >= 0
   }
 
   /** See `RetainedIndex.entries`. */

@@ -111,7 +111,8 @@ export class StoredWrites {
     const latest = this.latestOf(topic)
     const isKnown = latest !== undefined && this.isCurrent(latest)
     const query = isKnown ? undefined : this.#retained.sharing?.findElsewhere(topic)
-    if (query === undefined) this.#complete(latest, done)
+    // A tombstone can be dropped while its repeat waits, at once if it had already expired when anti-entropy brought it.
+    if (query === undefined) this.#complete(latest ?? this.#retained.tombstones.droppedOf(topic), done)
     else void query.then(found => this.#complete(found, done))
   }
 
