@@ -74,8 +74,15 @@ export class SessionArrivals implements ArrivingSessions {
 
   whenStaged(clientId: ClientId, done: () => void): void {
     this.#takeOverForwards(clientId, () =>
-      this.#components.commits.whenCommitted(() => this.#services.reader.whenAllRead(done)),
+      this.#components.commits.whenCommitted(() => this.#whenOwnTailRead(clientId, done)),
     )
+  }
+
+  /** Waits for the read that `begin` starts for a returning session, because activation merges only messages that are in memory. */
+  #whenOwnTailRead(clientId: ClientId, done: () => void): void {
+    const leaving = this.#components.held.get(clientId)
+    if (leaving?.departure === undefined) done()
+    else this.#services.reader.whenAllRead(leaving.queue, done)
   }
 
   /**

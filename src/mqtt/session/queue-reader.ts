@@ -79,10 +79,9 @@ export class QueueReader {
     this.read(owner)
   }
 
-  /** Calls `done`, possibly synchronously, once no `readBelow` of an entire queue is in progress. A failed read counts as ended. */
-  whenAllRead(done: () => void): void {
-    const queue = [...this.#waiting.keys()].find(({ pinnedBelow }) => pinnedBelow === Infinity)
-    if (queue === undefined) return done()
+  /** Calls `done`, possibly synchronously, once no `readBelow` of all of `queue` is in progress. A failed read counts as ended. */
+  whenAllRead(queue: DeliveryQueue, done: () => void): void {
+    if (!this.#waiting.has(queue) || queue.pinnedBelow < Infinity) return done()
     const waiting = this.#waitingForAll.get(queue) ?? []
     waiting.push(done)
     this.#waitingForAll.set(queue, waiting)
@@ -148,7 +147,7 @@ export class QueueReader {
   #readEnded(queue: DeliveryQueue): void {
     const waiting = this.#waitingForAll.get(queue) ?? []
     this.#waitingForAll.delete(queue)
-    for (const done of waiting) this.whenAllRead(done)
+    for (const done of waiting) this.whenAllRead(queue, done)
   }
 
   #firstRead(queue: DeliveryQueue): void {

@@ -94,6 +94,29 @@ describe('A migrating session with a long queue', function () {
     assert.deepEqual(textsOf(client), range(0, COUNT))
   })
 
+  it('delays only its own claim while the node that it returns to reads its queue from disk', async () => {
+    c.dial('other')
+    await queued(1)
+    b.broker.sessions.tails.take = () => 'later'
+    await connectAndResume(b).then(client => client.vanish())
+    await cluster.advance(200)
+    const disk = Promise.withResolvers<void>()
+    const readQueue = a.journal.readQueue.bind(a.journal)
+    a.journal.readQueue = (...page) => disk.promise.then(() => readQueue(...page))
+
+    const returning = cluster.acknowledging(a.dial('x'))
+    await until(cluster, 'the session is staged', () => a.broker.sessions.arrivals.isStaged('x'))
+    const other = a.dial('other')
+    await cluster.advance(500)
+    assert.equal(other.of('connack')[0]?.sessionPresent, true)
+    assert.deepEqual(returning.of('connack'), [])
+
+    disk.resolve()
+    await cluster.advance(3000)
+    const { snapshotMessagesMax } = limits // the client may have acknowledged these on node b
+    assert.deepEqual(textsOf(returning).slice(snapshotMessagesMax - COUNT), range(snapshotMessagesMax, COUNT))
+  })
+
   it('receives a will at the end of its queue once, even if the will is republished meanwhile', async () => {
     const id = { incarnation: 3, number: FIRST_WILL_NUMBER + 1 }
     await queued()

@@ -75,7 +75,7 @@ describe('QueueReader', () => {
     reader.readBelow({ clientId: 'c', queue, pump: () => undefined }, Infinity, () =>
       called.push('readBelow'),
     )
-    reader.whenAllRead(() => called.push('whenAllRead'))
+    reader.whenAllRead(queue, () => called.push('whenAllRead'))
     assert.equal(called.length, 0)
     await clock.advance(10)
     assert.deepEqual(called, ['whenAllRead'])
