@@ -365,7 +365,9 @@ export class SharedGroups {
 
   #refused(group: MatchedGroup, nodeId: NodeId, among: Eligibility): void {
     if (group.remote === undefined) return
-    const refusals: Refusals = (this.#stateOf(group).refusals ??= new Map())
+    const state = this.#stateOf(group)
+    state.refusals ??= new Map()
+    const { refusals } = state
     const untilMs = this.#components.clock.now() + limits.sharedRefusalMs
     const before = refusals.get(nodeId)?.among ?? eligibility.ready
     const isOffline = group.remote.offline?.has(nodeId) === true
