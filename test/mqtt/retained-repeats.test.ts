@@ -262,6 +262,28 @@ describe('A subscriber’s last retained write', () => {
         assert.deepEqual(await received(), ['a', 'b', 'stored'])
       })
 
+      for (const older of [
+        ['', 'on'],
+        ['on', '', 'on'],
+      ])
+        it(`is a deletion although the node crashes after the older writes ${JSON.stringify(older)}`, async () => {
+          const { retained } = harness.broker
+          const entries = older.map(text => entryOf(text, 0, retained.hybridClock.next()))
+          openTail()
+          await write('', 1)
+          assert.deepEqual(await received(), [''])
+          session().queue.holdFrom = session().queue.nextPosition
+          for (const entry of entries)
+            session().deliver(entry, session().subscriptions.get('#') ?? assert.fail())
+          session().queue.holdFrom = Infinity
+          session().pump()
+          await harness.clock.advance(1000)
+          assert.deepEqual(payloadsOf(reader.of('publish')).slice(1, 1 + older.length), older)
+          harness = await harness.afterCrash()
+          reader = await harness.connect('reader', PERSISTENT)
+          assert.equal((await received()).at(-1), '')
+        })
+
       for (const [what, isOnDisk, hasRepeat] of [
         ['in the snapshot', false, false],
         ['in the snapshot, with its repeat', false, true],

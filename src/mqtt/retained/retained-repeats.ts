@@ -35,7 +35,10 @@ const RETRIES_MAX = 120
 type RepeatServices = Pick<MqttServices, 'clock' | 'timeline' | 'index' | 'forwarder' | 'stats'>
 
 interface SentWrite extends IdentifiedCopy {
+  /** Once the stored write has been sent, an older one with the same content counts as the stored one. */
   readonly stamp: RetainedStamp
+  /** The newest stamp that the session has sent on the topic. */
+  readonly maxStamp: RetainedStamp
 }
 
 interface UnstoredWrite {
@@ -243,7 +246,8 @@ export class RetainedRepeats implements RepeatPort {
     this.#doubted.add(message, [])
   }
 
-  #noteSent(session: Recipient, { topic, stamp }: RetainedEntry, copy: IdentifiedCopy): void {
+  #noteSent(session: Recipient, write: RetainedEntry, { subscriptionIdentifiers }: IdentifiedCopy): void {
+    const { topic, stamp } = write
     const sent = this.#lastSent.get(session) ?? new Map<string, SentWrite>()
     const early = this.#sentEarly.get(session)
     const newest = { topic, stamp: early?.get(topic) ?? sent.get(topic)?.stamp ?? stamp }
@@ -251,7 +255,12 @@ export class RetainedRepeats implements RepeatPort {
       this.#sentEarly.set(session, (early ?? new Map<string, RetainedStamp>()).set(topic, newest.stamp))
     else early?.delete(topic)
     if (early !== undefined) evictOldest(early, SENT_TOPICS_MAX)
-    sent.set(topic, { stamp, subscriptionIdentifiers: copy.subscriptionIdentifiers })
+    const previousMax = sent.get(topic)?.maxStamp ?? stamp
+    const maxStamp = compareStamps(stamp, previousMax) < 0 ? previousMax : stamp
+    const stored = maxStamp === stamp ? undefined : this.#stored.latestOf(topic)
+    const hasSentStored = stored !== undefined && compareStamps(stored.stamp, maxStamp) === 0
+    const countsAsStored = hasSentStored && this.#stored.hasSameContent(write)
+    sent.set(topic, { stamp: countsAsStored ? maxStamp : stamp, maxStamp, subscriptionIdentifiers })
     evictOldest(sent, SENT_TOPICS_MAX)
     this.#lastSent.set(session, sent)
   }
