@@ -18,6 +18,8 @@ const FOLLOWED_STEPS_PER_MS = STEPS_PER_MS - 1
  * called. A clock wrongly set back looks the same locally, so `settle` is called only when a peer's clock agrees.
  */
 export class HybridClock {
+  /** `Clock.now` when `settle` last rewound the clock. */
+  rewoundAtMs = -Infinity
   readonly #clock: Pick<Clock, 'now' | 'wallNow'>
   #last = 0
   /** `Clock.now` when `#last` was last raised. */
@@ -87,6 +89,7 @@ export class HybridClock {
     const sinceMs = this.#clock.now() - this.#lastAtMs
     const excess = this.#last - Math.floor(this.#clock.wallNow() - sinceMs) * STEPS_PER_MS
     this.#last -= excess
+    this.rewoundAtMs = this.#clock.now()
     return excess
   }
 }

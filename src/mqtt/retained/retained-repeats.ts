@@ -215,14 +215,17 @@ export class RetainedRepeats implements RepeatPort {
 
   /** Call for a write that was stored without being routed, with a match that its publisher's node may have known. */
   expectForward(write: RetainedEntry, match: LocalMatch, publishedAtMs: number): void {
-    const { topic, qos, stamp } = write
-    const { coverage, latestChange } = this.#retained
+    const { topic, qos, stamp, payload } = write
+    const { coverage, latestChange, hybridClock } = this.#retained
     if (qos === 0 && !match.subscriber.isConnected) return
     // A deleted message can return once its tombstone is gone. No forward then follows the deletion that a subscriber has had.
     const mayHaveReturned = wallMsOf(stamp.time) <= coverage.forgottenMs && latestChange.hasAdded(write)
+    // Each member restamps by its own amount after a clock correction, so a write that was delivered here can return with a later stamp.
+    const mayBeKnown = publishedAtMs <= hybridClock.rewoundAtMs && latestChange.is(write)
+    const isNewQos0 = qos === 0 && !(mayBeKnown && payload.length > 0 && latestChange.hasReplaced(payload))
     // The forward of a QoS 0 write is lost with its link. Any forward may have come before an older one that was not stored either.
     const last = this.#unstored.get(topic)
-    const mayBeLost = (qos === 0 || mayHaveReturned) && (last === undefined || last.isRepeat === true)
+    const mayBeLost = (isNewQos0 || mayHaveReturned) && (last === undefined || last.isRepeat === true)
     const mayBeMissed = mayBeLost || (last !== undefined && compareStamps(last.stamp, stamp) !== 0)
     const missedAtMs = last?.deliveredAtMs ?? (mayHaveReturned ? Infinity : publishedAtMs)
     const early = this.#sentEarly.get(match.subscriber)
