@@ -224,6 +224,8 @@ const scenes = {
       await scene.pass(20)
       writer.publish('k/1', 1, { retain: true, isEmpty: true })
       await scene.pass(120)
+      // As after a restart or another day, only the coverage can still show the deletion.
+      for (const { broker } of scene.world.nodes) broker?.mqtt.retained.tombstones.expireDropped(Infinity)
       scene.world.node('node-2').boot()
       await scene.pass(30)
     })
