@@ -111,6 +111,7 @@ export interface SettledChecksums {
   keepChanges(firstSecond: number, lastSecond: number): void
   hasChangesOf(second: number): boolean
   before(second: number): number
+  checksumOf(bucket: number): number
   /** Returns each bucket's checksum before the second; the current ones for 0. */
   ofBuckets(second: number): Uint32Array
 }
@@ -179,7 +180,6 @@ export interface RetainedReplica {
   newTopicSet(): TopicSet
   /** Sum of all buckets' checksums, unsigned 32 bits. */
   readonly checksum: number
-  checksumOf(bucket: number): number
   /** Yields the topics with an entry in the bucket. The replica may change during iteration. */
   topicsOf(bucket: number, selection?: EntrySelection): Iterable<string>
   /** Returns the topic's entry without its payload; see `read`. */

@@ -75,7 +75,7 @@ export class BucketComparison {
 }
 
 function checksumWithout(replica: RetainedReplica, bucket: number, topics: ReadonlySet<string>): number {
-  let checksum = replica.checksumOf(bucket)
+  let checksum = replica.checksums.checksumOf(bucket)
   for (const topic of topics)
     checksum = (checksum - entryChecksum(retainedHash(topic), replica.entryOf(topic)?.stamp)) >>> 0
   return checksum

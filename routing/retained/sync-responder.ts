@@ -42,7 +42,7 @@ export class SyncResponder {
     const { replica } = this.#source
     const listed = new Set([...replica.topicsOf(bucket, { sinceMs }), ...topics])
     const versions = [...listed].flatMap(topic => replica.entryOf(topic) ?? [])
-    let checksum = replica.checksumOf(bucket)
+    let checksum = replica.checksums.checksumOf(bucket)
     for (const { topic, stamp } of versions)
       checksum = (checksum - entryChecksum(retainedHash(topic), stamp)) >>> 0
     yield* this.#have(bucket, versions)

@@ -28,6 +28,7 @@ export interface RequestContext {
   readonly configuredId?: NodeId | undefined
 }
 
+const JSON_TYPE = 'application/json; charset=utf-8'
 const KINDS = {
   notice: { url: '/api/v1/directory/notice', callerName: 'directory', timeoutMs: 2000 },
   census: { url: '/api/v1/directory/census', callerName: 'leader', timeoutMs: 3000 },
@@ -82,11 +83,7 @@ export class DirectoryRequests {
     // No HTTP client can obtain `isWorker`, so it proves that the member did not merely forward the request.
     if (kind !== undefined && caller.isWorker === true) {
       const response = await this.#handlers[kind](JSON.parse(body) as never)
-      return encodeFrame({
-        status: 200,
-        type: 'application/json; charset=utf-8',
-        body: JSON.stringify(response),
-      })
+      return encodeFrame({ status: 200, type: JSON_TYPE, body: JSON.stringify(response) })
     }
     if (this.#serveAdmin === undefined) throw new Error('this node is not serving requests yet')
     return this.#serveAdmin(request)

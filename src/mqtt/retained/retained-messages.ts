@@ -382,10 +382,6 @@ export class RetainedMessages implements RetainedReplica {
     return ({ stamp }) => stamp !== undefined && publisherKeyOf(stamp.origin) === key
   }
 
-  checksumOf(bucket: number): number {
-    return this.checksums.checksumOf(bucket)
-  }
-
   topicsOf(bucket: number, selection: EntrySelection = {}): Iterable<string> {
     const deleted =
       selection.largerThan === undefined ? this.tombstones.topicsOf(bucket, selection.sinceMs) : []
