@@ -217,6 +217,9 @@ export class RetainedRepeats implements RepeatPort {
   expectForward(write: RetainedEntry, match: LocalMatch, publishedAtMs: number): void {
     const { topic, qos, stamp, payload } = write
     const { coverage, latestChange, hybridClock } = this.#retained
+    this.#awaited.add(topic)
+    this.#scheduleFlush()
+    // An offline client needs no repeat at QoS 0. The forward is still awaited, because the client may reconnect before it arrives.
     if (qos === 0 && !match.subscriber.isConnected) return
     // A deleted message can return once its tombstone is gone. No forward then follows the deletion that a subscriber has had.
     const mayHaveReturned = wallMsOf(stamp.time) <= coverage.forgottenMs && latestChange.hasAdded(write)
@@ -231,8 +234,6 @@ export class RetainedRepeats implements RepeatPort {
     const early = this.#sentEarly.get(match.subscriber)
     const isOwed = compareStamps(early?.get(topic) ?? stamp, stamp) === 0 && early?.delete(topic) === true
     if (isOwed || (mayBeMissed && wasSubscribedAt(match, missedAtMs))) this.#postpone(match.subscriber, topic)
-    this.#awaited.add(topic)
-    this.#scheduleFlush()
   }
 
   /** Call for a message that anti-entropy has removed without a tombstone. */
