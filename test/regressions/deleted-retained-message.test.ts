@@ -44,6 +44,7 @@ describe('A retained message stays deleted after the long absence of its node, i
     eraser.publish('deleted', 1, { retain: true, isEmpty: true })
     await world.clock.advance(TOMBSTONE_TTL_MS + SWEEP_INTERVAL_MS)
     assert.equal(brokerOf(joining).mqtt.retained.entryOf('deleted'), undefined)
+    brokerOf(joining).mqtt.retained.tombstones.expireDropped(Infinity) // only the coverage may show the deletion
 
     absent.boot()
     await world.clock.advance(20_000)

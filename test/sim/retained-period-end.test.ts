@@ -23,12 +23,13 @@ describe('the end of a coverage period', function () {
   }
 
   /** Node 2 continues alone and deletes the topic. Node 1 returns after the tombstone is gone. */
-  async function deleteAndOutlastTombstone(topic: string): Promise<void> {
+  async function deleteAndOutlastTombstone(topic: string, { isRemembered = false } = {}): Promise<void> {
     crash(0, 1)
     await stage.pass(20_000)
     await stage.publish(2, topic, '')
     await stage.pass(21_000)
     stage.broker(2).mqtt.retained.sweep()
+    if (!isRemembered) stage.broker(2).mqtt.retained.tombstones.expireDropped(Infinity)
     stage.world.node('node-1').boot()
     await stage.pass(15_000)
   }
@@ -46,7 +47,7 @@ describe('the end of a coverage period', function () {
     await stage.publish(2, 't', 'value')
     await stage.until(() => stage.broker(1).mqtt.retained.get('t') !== undefined, 5000, 1)
     await stage.pass(100)
-    await deleteAndOutlastTombstone('t')
+    await deleteAndOutlastTombstone('t', { isRemembered: true })
     for (const node of [1, 2]) assert.equal(await stage.valueOn(node, 't'), undefined)
   })
 

@@ -69,9 +69,13 @@ describe('retained messages after an absence that outlasts tombstones', () => {
     )
   }
 
+  /** The nodes also forget the dropped tombstones, so that only their coverage can show a deletion. */
   async function outlastTombstones(): Promise<void> {
     await clock.advance(TTL_MS + DIGEST_MS)
-    for (const { messages } of running.values()) messages.sweep()
+    for (const { messages } of running.values()) {
+      messages.sweep()
+      messages.tombstones.expireDropped(Infinity)
+    }
   }
 
   async function startWithData(...names: [string, ...string[]]): Promise<void> {
