@@ -123,7 +123,7 @@ export class ClaimRewrites {
     const endMs = clock.now() + WAIT_MS
     // Let changes requested in the same tick join the first write.
     await Promise.resolve()
-    while (!this.#isClosed && this.#isOwned(clientId, change)) {
+    while (!this.#isClosed && this.#context.owned(clientId) === change.owned) {
       const { will, expiry } = change
       const { user } = change.owned
       const attempt = await this.#attempt(clientId, change)
@@ -140,10 +140,6 @@ export class ClaimRewrites {
       }
     }
     this.#end(clientId, change, false)
-  }
-
-  #isOwned(clientId: ClientId, change: Change): boolean {
-    return this.#context.owned(clientId) === change.owned
   }
 
   #end(clientId: ClientId, change: Change, isKept: boolean): void {
