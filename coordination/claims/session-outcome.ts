@@ -13,10 +13,11 @@ import type { CoordinationContext } from '../coordination-context.ts'
 /**
  * Outcome of an outgoing migration. `kept`: the ownership record names this node, and a claimant's compare-and-swap that is still in flight
  * will fail. `moved`: another node owns the session. `ended`: the session has no owner. `unknown`: undecided, e.g. the store is down or
- * was just replaced. `taken`: another node replaced this node's record without receiving the session.
+ * was just replaced. `taken`: another node replaced this node's record without receiving the session. `own` is set with `unknown` if the
+ * record is from a later claim by this incarnation, which missed the result. Only another claim can then end the migration.
  */
 export type MigrationOutcome =
-  | { readonly outcome: 'kept' | 'ended' | 'taken' | 'unknown' }
+  | { readonly outcome: 'kept' | 'ended' | 'taken' | 'unknown'; readonly own?: StoredOwnership }
   | { readonly outcome: 'moved'; readonly to: NodeId }
 
 /** Values of `how` that `tokenOfStaged` accepts: `moved`, or `reconnect` in case this node claimed the migrated session again. */
@@ -25,6 +26,7 @@ const RESUMED_ORIGINS: ReadonlySet<OwnershipOrigin> = new Set(['moved', 'reconne
 type Lookup = StoredOwnership | undefined | 'unknown'
 
 export interface OutcomesContext extends Pick<CoordinationContext, 'store' | 'random' | 'keys' | 'nodeId'> {
+  ownIncarnation(): StoredOwnership['incarnation']
   /** False while this node is suspended. */
   isActive(): boolean
   /** True while records may be missing or stale because the store was replaced. If omitted, always false. */
@@ -56,6 +58,8 @@ export class SessionOutcomes {
     // A suspended node first learns from its `lost/` keys which sessions were taken. The record may no longer show that.
     if (record === 'unknown' || !this.#context.isActive()) return { outcome: 'unknown' }
     if (record?.from === nodeId && isFreshStartAfter(record, token)) return { outcome: 'taken' }
+    const isOwn = record?.node === nodeId && record.incarnation === this.#context.ownIncarnation()
+    if (isOwn && compareTokens(record.token, token) > 0) return { outcome: 'unknown', own: record }
     if (record?.node !== nodeId || compareTokens(record.token, token) !== 0) return outcomeOf(record, nodeId)
     if (awaitedOwners?.().includes(to) === true) return { outcome: 'unknown' }
     const value = encodeOwnership({ ...record, tokenRevision: token.revision, nonce: newNonce(random) })

@@ -12,12 +12,7 @@ import { limits } from '../../core/limits.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { SessionPart } from '../../core/ports/storage/session-journal.ts'
-import type {
-  DepartingSessions,
-  SessionHolder,
-  SessionPorts,
-  SessionSnapshot,
-} from '../../core/ports/session-ownership.ts'
+import type { DepartingSessions, SessionPorts, SessionSnapshot } from '../../core/ports/session-ownership.ts'
 import type { OwnedSessions } from '../claims/owned-sessions.ts'
 import { PartWriter } from '../records/part-writer.ts'
 import { SNAPSHOT_BYTE } from './session-transfer-claimant.ts'
@@ -54,7 +49,7 @@ const FRAMES_PER_TURN = 16
 export class TransferOwner {
   readonly #ports: OwnerPorts
   readonly #owned: OwnedSessions
-  readonly #held: SessionHolder
+  readonly #sessions: Pick<SessionPorts, 'held' | 'tails'>
   readonly #departures: DepartingSessions
   readonly #migrations = new Map<ClientId, Migration>()
   readonly #tails = new Map<ClientId, TransferTail>()
@@ -63,11 +58,11 @@ export class TransferOwner {
   constructor(
     ports: Omit<OwnerPorts, 'turns' | 'timeoutFactor' | 'done'>,
     owned: OwnedSessions,
-    { held, departures }: Pick<SessionPorts, 'held' | 'departures'>,
+    sessions: Pick<SessionPorts, 'held' | 'departures' | 'tails'>,
   ) {
     this.#owned = owned
-    this.#held = held
-    this.#departures = departures
+    this.#sessions = sessions
+    this.#departures = sessions.departures
     this.#ports = {
       ...ports,
       turns: new TailTurns(),
@@ -84,7 +79,7 @@ export class TransferOwner {
 
   /** Resumes the migrations that an earlier incarnation left unfinished, under their stored tokens. Call after joining. */
   resume(): void {
-    for (const { clientId, token, departure } of this.#held.leaving()) {
+    for (const { clientId, token, departure } of this.#sessions.held.leaving()) {
       const move = this.#newMigration(clientId, token, departure.to, 0, departure.nextPosition)
       // A claimant that has the snapshot may still swap the ownership record, so wait before settling the outcome.
       this.#wait(move, 'offered', OUTCOME_MS)
@@ -95,6 +90,10 @@ export class TransferOwner {
     const respond = (answer: Consent): void => this.#answer(from.nodeId, id, answer)
     if (!this.#mayHandOver(clientId, token, from.nodeId)) return respond('retry')
     if (isClean) return this.#surrender(clientId, token, respond)
+    // A request under another token must not replace the migration that has yet to settle the frozen session.
+    const frozen = this.#migrations.get(clientId)?.token
+    if (frozen && compareTokens(frozen, token) !== 0 && this.#departures.isLeaving(clientId, frozen))
+      return respond('retry')
     const move = this.#newMigration(clientId, token, from.nodeId, id, 0)
     const answer = this.#departures.freeze(clientId, token, from.nodeId, snapshot =>
       this.#onFrozen(move, snapshot),
@@ -142,8 +141,8 @@ export class TransferOwner {
   /** Ends the session. Consent waits for its will, because the claimant's swap deletes the stored one. */
   #surrender(clientId: ClientId, token: FencingToken, respond: (answer: Consent) => void): void {
     this.#owned.release(clientId)
-    this.#held.surrender(clientId, true, this.#departures.isLeaving(clientId, token))
-    this.#held.whenWillSettled(clientId, () => respond('consent'))
+    this.#sessions.held.surrender(clientId, true, this.#departures.isLeaving(clientId, token))
+    this.#sessions.held.whenWillSettled(clientId, () => respond('consent'))
   }
 
   /** Answers a session request. If the answer cannot be sent, the claimant's request fails as `unreachable`. */
@@ -292,6 +291,7 @@ export class TransferOwner {
       } else if (outcome.outcome === 'moved') {
         this.#startTail(move, outcome.to)
       } else if (outcome.outcome === 'unknown') {
+        if (outcome.own) void this.#sessions.tails.adopt(move.clientId, outcome.own.expiry, outcome.own.node)
         this.#wait(move, 'resolving', RETRY_MS)
       } else {
         this.#drop(move)

@@ -4,7 +4,7 @@
  * It composes the claimant's and the owner's sides and handles requests, offers and incoming tails. It never changes
  * a session's owner; the claimant's compare-and-swap of the ownership record does. coordination/WIRE.md describes the frames.
  */
-import type { ClientId, FencingToken, Incarnation, NodeId } from '../../core/ids.ts'
+import type { ClientId, FencingToken, NodeId } from '../../core/ids.ts'
 import { isCount, type Fields } from '../../core/json-value.ts'
 import { limits } from '../../core/limits.ts'
 import type { Timer } from '../../core/ports/clock.ts'
@@ -26,7 +26,6 @@ export interface TransferContext extends Omit<CoordinationContext, 'logger'>, Ou
   readonly transport: PeerTransport
   readonly channel: SessionChannel
   readonly timeline: Pick<Timeline, 'now'>
-  ownIncarnation(): Incarnation
   /** True if this node may currently accept sessions. */
   isActive(): boolean
   /** Epoch and revision of the latest member join seen here. */
