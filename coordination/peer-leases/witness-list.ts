@@ -4,6 +4,7 @@
  * The list makes peer leases effective against nodes this one has never seen: nothing is taken from an incarnation that may be
  * running on peer leases until one of its witnesses refuses it further ones. Invariant: `onChanged` reports either
  * no witness, which disables peer leases, or every witness that others can read, including those of unconfirmed writes.
+ * It reports no witness while others may read an empty list.
  *
  * The key is deleted on leave, by the next incarnation on the same disk, or by the leader or `grapevine nodes fence` once another
  * incarnation of the node has registered. The leader also deletes a drained incarnation's key. A crashed node that never returns leaves
@@ -113,11 +114,13 @@ export class WitnessList {
     // The witnesses of all unconfirmed writes. Other nodes may read them, because a write whose response was lost may have been applied.
     let unconfirmed: readonly IncarnationRef[] | undefined
     while (!this.#isStopped && (unconfirmed !== undefined || !areSame(this.#written, this.#wanted))) {
-      const written = this.#written
       const wanted = this.#wanted
+      // A node that reads an empty list asks no witness, so peer leases protect nothing until a later write is confirmed.
+      if (wanted.length === 0) this.#written = []
+      const written = this.#written
       unconfirmed = union(unconfirmed ?? [], wanted)
       // An extra witness is safe: it can only make this node suspend earlier.
-      if (written.length > 0) this.#onChanged(union(written, unconfirmed))
+      this.#onChanged(written.length > 0 ? union(written, unconfirmed) : [])
       const key = keys.relies(self.nodeId, self.incarnation)
       const outcome = await store.transact({
         compare: [isPresent(keys.member(self.nodeId, self.incarnation)), isAtRevision(key, this.#revision)],

@@ -70,6 +70,21 @@ describe('A witness list (the members that may grant a node peer leases) whose w
     assert.deepEqual({ stored, relied }, { stored: 'b', relied: 'b' })
   })
 
+  it('disables peer leases from an unconfirmed empty list until a later write is confirmed', async () => {
+    isResponding = isReachable = true
+    await clock.advance(10_000)
+    isResponding = false
+    list.want([])
+    isReachable = false
+    assert.deepEqual({ stored, relied }, { stored: '', relied: '' })
+    list.want(refs('b'))
+    await clock.advance(10_000)
+    assert.deepEqual({ stored, relied }, { stored: '', relied: '' })
+    isResponding = isReachable = true
+    await clock.advance(10_000)
+    assert.deepEqual({ stored, relied }, { stored: 'b', relied: 'b' })
+  })
+
   it('is not overwritten by a timed-out write that reaches the store after a later write was confirmed', async () => {
     await clock.advance(10_000)
     list.want(refs('c'))
