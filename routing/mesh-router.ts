@@ -282,7 +282,11 @@ export class MeshRouter implements PublishRouter {
     const isSweep = isLast && hasNone
     const unknown = this.#unknownBut(nodeId, isSweep) ?? (hasNone ? undefined : this.#unknownBut(undefined))
     const isOutdated = isSweep && known !== undefined && this.#remote.unknownNodes.includes(known)
-    const chosen = mayTry ? (isOutdated ? unknown : (known ?? unknown)) : undefined
+    const fallback = isOutdated ? unknown : (known ?? unknown)
+    // The search for a connected member continues on the next unknown node. It is bounded, because refusals expire and could restart it.
+    const mayAsk = attempt <= nodeCount && (!wasRefused || among === eligibility.connected)
+    const asked = mayAsk ? this.#shared.askNext(this.#remote.unknownNodes, fallback, nodeId) : undefined
+    const chosen = mayTry ? (asked ?? fallback) : undefined
     if (chosen === undefined) {
       this.#shared.stats.nobody++
       return
@@ -356,13 +360,10 @@ export class MeshRouter implements PublishRouter {
   ): void {
     const known = this.#shared.choose(group, publication)
     // At QoS ≥ 1, if no connected member is available, try a node whose subscriptions are not known yet: it may have one.
-    const unknown =
-      publication.qos === 0
-        ? undefined
-        : known === undefined
-          ? this.#unknownBut(undefined)
-          : this.#shared.askFirst(this.#remote.unknownNodes)
-    const chosen = unknown ?? known
+    const mayAsk = publication.qos > 0
+    const fallback = known ?? (mayAsk ? this.#unknownBut(undefined) : undefined)
+    const asked = mayAsk ? this.#shared.askNext(this.#remote.unknownNodes, fallback) : undefined
+    const chosen = asked ?? fallback
     if (chosen === undefined) this.#shared.stats.nobody++
     else this.#give(chosen, publication, group, target, acceptance, 0)
   }

@@ -180,10 +180,15 @@ export class SharedGroups {
     return home !== undefined && candidates.includes(home) ? home : fallbackNode(key, candidates)
   }
 
-  /** If `choose` found no available connected member, returns the first responsive node in `unknown` (nodes with unknown interest). */
-  askFirst(unknown: readonly NodeId[]): NodeId | undefined {
+  /**
+   * If `choose` found no available connected member, returns the next responsive node after `tried` in `unknown` (nodes with unknown
+   * interest) and sets `among`. `fallback` gets the message otherwise, so it is not asked if it is the only such node.
+   */
+  askNext(unknown: readonly NodeId[], fallback: NodeId | undefined, tried?: NodeId): NodeId | undefined {
     if (unknown.length === 0 || this.among <= eligibility.connected) return undefined
-    const asked = unknown.find(nodeId => this.#components.isResponsive(nodeId))
+    const responsive = unknown.filter(nodeId => this.#components.isResponsive(nodeId))
+    if (responsive.every(nodeId => nodeId === fallback)) return undefined
+    const asked = responsive[tried === undefined ? 0 : responsive.indexOf(tried) + 1]
     if (asked !== undefined) this.among = eligibility.connected
     return asked
   }
@@ -227,12 +232,14 @@ export class SharedGroups {
 
   /**
    * Returns the forwarding target for the latest choice. At QoS ≥ 1 it carries `among`, unless that is `any`. A group's only node must not
-   * refuse for lack of space: the message would return to it, behind later ones.
+   * refuse for lack of space: the message would return to it, behind later ones. After `askNext` it may refuse, because other nodes may have members.
    */
   targetOf(group: MatchedGroup, target: SharedTarget, { qos }: Publication, nodeId: NodeId): SharedTarget {
     const { local, remote } = group
     const isOnlyNode = local === undefined && remote?.members.size === 1 && remote.members.has(nodeId)
-    const among = isOnlyNode && this.among < eligibility.suitable ? eligibility.suitable : this.among
+    const isAsked = this.among === eligibility.connected && remote?.offline?.has(nodeId) === true
+    const mustAccept = isOnlyNode && !isAsked
+    const among = mustAccept && this.among < eligibility.suitable ? eligibility.suitable : this.among
     const { group: name, filter } = target
     if (qos === 0 || among === eligibility.any)
       return target.among === undefined ? target : { group: name, filter }
@@ -371,6 +378,8 @@ export class SharedGroups {
     const untilMs = this.#components.clock.now() + limits.sharedRefusalMs
     const before = refusals.get(nodeId)?.among ?? eligibility.ready
     const isOffline = group.remote.offline?.has(nodeId) === true
+    // A refusal after `askNext` must not renew an earlier refusal for lack of space.
+    if (isOffline && among <= eligibility.connected) return
     refusals.set(nodeId, { among: before > among ? before : among, untilMs, isOffline })
   }
 

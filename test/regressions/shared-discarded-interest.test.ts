@@ -38,7 +38,8 @@ class Cluster {
     await this.clock.advance(100)
   }
 
-  subscribe(nodeId: string): void {
+  /** A member without space drops its messages. */
+  subscribe(nodeId: string, hasRoom = true, isConnected = true): void {
     this.node(nodeId).index.add({
       group: 'g',
       filter: 't',
@@ -48,10 +49,12 @@ class Cluster {
       subscriptionIdentifiers: [],
       subscriber: {
         clientId: `member-${nodeId}`,
-        isConnected: true,
-        canTakeShared: true,
-        hasRoomFor: () => true,
-        deliver: ({ payload }) => void this.delivered.push(Buffer.from(payload).toString()),
+        isConnected,
+        canTakeShared: hasRoom && isConnected,
+        hasRoomFor: () => hasRoom,
+        deliver: ({ payload }) => {
+          if (hasRoom) this.delivered.push(Buffer.from(payload).toString())
+        },
       },
     })
   }
@@ -149,6 +152,16 @@ describe('A shared subscription on nodes whose interest was discarded', () => {
       cluster.assertDeliveredOnce()
     })
 
+  it('uses an offline member that has space again, although its node keeps refusing for lack of a connected one', async () => {
+    for (const nodeId of ['b', 'c']) cluster.subscribe(nodeId, false, false)
+    await cluster.publish(1, 50)
+    cluster.subscribe('c', true, false)
+    for (let i = 0; i < 20; i++) await cluster.publish(1, 50)
+    cluster.delivered.length = 0
+    await cluster.publish(1)
+    cluster.assertDeliveredOnce()
+  })
+
   it('has exactly the announced members once the interest is known again', () => {
     cluster.learn('b', 3)
     cluster.learn('c', 0)
@@ -173,5 +186,44 @@ describe('A shared subscription on nodes whose interest was discarded', () => {
     assert.deepEqual([sender.index.unknownNodes, sender.index.matchShared('t')?.length], [['b'], 1])
     await world.advance(2000)
     assert.deepEqual([sender.index.unknownNodes, sender.index.matchShared('t')], [[], []])
+  })
+})
+
+describe('A shared subscription whose only available member is new, on a node with unknown interest', () => {
+  /** The sender knew a member only on `former`. The available member is on `d`. */
+  async function start(former: string): Promise<Cluster> {
+    const cluster = new Cluster()
+    await cluster.link()
+    for (const nodeId of PEERS) cluster.learn(nodeId, nodeId === former ? 1 : 0)
+    for (const nodeId of PEERS) cluster.discard(nodeId)
+    cluster.subscribe('d')
+    return cluster
+  }
+
+  for (const qos of [1, 2] as const)
+    for (const former of ['b', 'c']) {
+      it(`gets each QoS ${qos} message while the last known member's node ${former} is offline`, async () => {
+        const cluster = await start(former)
+        await cluster.link(former)
+        await cluster.publish(qos)
+        cluster.assertDeliveredOnce()
+      })
+
+      for (const full of ['b', 'c'])
+        it(`gets each QoS ${qos} message if a member was known on ${former} and one on ${full} is full`, async () => {
+          const cluster = await start(former)
+          cluster.subscribe(full, false)
+          await cluster.publish(qos)
+          cluster.assertDeliveredOnce()
+        })
+    }
+
+  it("gets each QoS 1 message that the last known member's node failed to accept", async () => {
+    const cluster = await start('b')
+    await cluster.node('b').kill()
+    await cluster.publish(1, 0)
+    await cluster.link('b')
+    await cluster.clock.advance(2000)
+    cluster.assertDeliveredOnce()
   })
 })
