@@ -9,6 +9,7 @@ import type { Coordinator } from '../../coordination/coordinator.ts'
 import type { InterestExchange } from '../../gossip/interest-exchange.ts'
 import type { PeerForwarder } from '../../routing/forward/peer-forwarder.ts'
 import type { RetainedReplication } from '../../routing/retained/retained-replication.ts'
+import { pause } from '../../core/backoff.ts'
 import { ClusterClock } from '../../core/cluster-clock.ts'
 import { errorMessage } from '../../core/errors.ts'
 import type { AccessPolicy } from '../../core/ports/access-policy.ts'
@@ -49,8 +50,9 @@ import { damageMetrics } from './metrics/damage-metrics.ts'
 
 /** Interval at which connection, session and subscription counts are passed to the coordinator. */
 const LOAD_INTERVAL_MS = 5000
-/** How long a stopping node waits for its published wills. By default, forwards to an unresponsive member are spooled in half that time. */
+/** How long a stopping node waits for its wills. By default, forwards to an unresponsive member are spooled in half that time. */
 const WILLS_TIMEOUT_MS = 2000
+const RECLAIM_POLL_MS = 50
 /** Time allowed for each component to close when a node fails with a stalled disk. It exceeds the broker's wait for its wills. */
 export const STALLED_CLOSE_MS = 3000
 
@@ -294,8 +296,14 @@ export class BrokerNode implements NodeStatusSource {
     this.coordinator.serveWills(undefined)
     this.mqtt.stop()
     if (this.mqtt.ingress.hook !== undefined) await this.mqtt.ingress.hook.whenWillsSettled()
-    const willsConfirmed = this.mqtt.sessions.wills.whenAllConfirmed(WILLS_TIMEOUT_MS)
+    const { clock } = this.#ports
+    const { wills } = this.mqtt.sessions
+    const willsEndMs = clock.now() + WILLS_TIMEOUT_MS
+    const willsConfirmed = wills.whenAllConfirmed(WILLS_TIMEOUT_MS)
     if (willsConfirmed !== undefined) await willsConfirmed
+    // A suspended node leaves its wills to the leader, so it must first write them again if the store was replaced.
+    while (wills.hasUnsettled && this.coordinator.epoch.isSettling(0) && clock.now() < willsEndMs)
+      await pause(clock, RECLAIM_POLL_MS)
     this.parts.nodeEvents.leaving()
     this.#routeRecovery.stop()
     this.#meshPeers.stop()
