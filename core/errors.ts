@@ -57,6 +57,10 @@ export class GrapevineError extends Error {
   }
 }
 
+export function clusterConflict(message: string): GrapevineError {
+  return new GrapevineError('CLUSTER_CONFLICT', message)
+}
+
 /** Returns the `code` of a thrown value, such as `EADDRINUSE`, or undefined if there is no string `code`. */
 export function systemErrorCode(error: unknown): string | undefined {
   if (typeof error !== 'object' || error === null || !('code' in error)) return undefined

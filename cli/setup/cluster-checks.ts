@@ -1,5 +1,5 @@
 /** Compares a planned node with the voters that are running. A starting node applies its own checks, so these only fail earlier. */
-import { GrapevineError } from '../../core/errors.ts'
+import { clusterConflict, GrapevineError } from '../../core/errors.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import { votersOf } from '../../src/config/etcd-voters.ts'
 import { MemberDirectory } from '../../src/managed-etcd/member-directory.ts'
@@ -14,13 +14,11 @@ export const USE_JOIN =
 /** Throws CLUSTER_CONFLICT if there is a sign of an existing cluster. */
 export async function assertNoCluster({ config }: NodePlan): Promise<void> {
   const { hasData, dataPath } = new MemberDirectory(config)
-  if (hasData)
-    throw new GrapevineError('CLUSTER_CONFLICT', `${dataPath} holds the data of a cluster; ${USE_JOIN}`)
+  if (hasData) throw clusterConflict(`${dataPath} holds the data of a cluster; ${USE_JOIN}`)
   const voters = votersOf(config.coordination.etcd)
   const found = voters[(await Promise.all(voters.map(isListening))).indexOf(true)]
   if (found !== undefined)
-    throw new GrapevineError(
-      'CLUSTER_CONFLICT',
+    throw clusterConflict(
       `${found.nodeId} already listens at ${found.peerUrl}, so a cluster may exist; ${USE_JOIN}. If it is the system's etcd service, stop it`,
     )
 }
@@ -55,8 +53,7 @@ export async function checkJoin(token: ClusterToken, { config }: NodePlan, clock
     ({ name, clientUrl }) => !voters.some(voter => voter.nodeId === name && voter.clientUrl === clientUrl),
   )
   if (unlisted !== undefined)
-    throw new GrapevineError(
-      'CLUSTER_CONFLICT',
+    throw clusterConflict(
       `the list of voters lacks ${unlisted.name}, which is running at ${unlisted.clientUrl}; pass the current list with --voters, or stop that node if it is being replaced`,
     )
   return true

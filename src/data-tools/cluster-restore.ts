@@ -1,7 +1,7 @@
 /** Restores one node from the directory of a cluster backup, or leaves one out. */
 import { readPendingRestores, removePendingRestore } from '../../coordination/members/pending-restores.ts'
 import { coordinationKeys } from '../../coordination/records/keys.ts'
-import { GrapevineError } from '../../core/errors.ts'
+import { clusterConflict, GrapevineError } from '../../core/errors.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { openBackup } from '../backup/backup-file.ts'
 import { nodeFile, readManifest } from '../backup/manifest.ts'
@@ -46,8 +46,7 @@ export async function skipRestore(nodeId: string, config: NodeConfig, logger: Lo
     const cluster = { store: etcd.coordinationStore, keys: coordinationKeys(config.node.cluster) }
     const pending = (await readPendingRestores(cluster)).map(node => node.nodeId)
     if (pending.includes(nodeId)) return await removePendingRestore(cluster, nodeId)
-    throw new GrapevineError(
-      'CLUSTER_CONFLICT',
+    throw clusterConflict(
       `the cluster is not waiting for a restore of ${nodeId}; pending nodes: ${pending.join(', ') || 'none'}`,
     )
   } finally {

@@ -1,5 +1,5 @@
 import { coordinationKeys } from '../../coordination/records/keys.ts'
-import { GrapevineError } from '../../core/errors.ts'
+import { clusterConflict, GrapevineError } from '../../core/errors.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { importSettings, planSettings, readSettings, type SettingsPlan } from '../backup/cluster-settings.ts'
 import type { NodeConfig } from '../config/schema.ts'
@@ -29,24 +29,20 @@ export async function copySettings(from: NodeConfig, to: NodeConfig, logger: Log
     const source = await connect(from)
     const target = await connect(to)
     if ((await source.range(keys.incarnations)).entries.length === 0)
-      throw conflict(`the old etcd has no cluster named ${cluster}; check --from`)
+      throw clusterConflict(`the old etcd has no cluster named ${cluster}; check --from`)
     if ((await source.range(keys.members)).entries.length > 0)
-      throw conflict(
+      throw clusterConflict(
         'nodes are still registered in the old etcd; stop all of them, or they would form a second cluster',
       )
     if ((await target.range(keys.incarnations)).entries.length > 0)
-      throw conflict(`a cluster named ${cluster} has already used the new etcd; use an empty one`)
+      throw clusterConflict(`a cluster named ${cluster} has already used the new etcd; use an empty one`)
     const settings = await readSettings(source, keys)
     const plan = await planSettings(target, keys, settings)
     if (plan.hasConflictingDirectory)
-      throw conflict('the new etcd has the users of another cluster; use an empty one')
+      throw clusterConflict('the new etcd has the users of another cluster; use an empty one')
     await importSettings(target, keys, settings)
     return plan
   } finally {
     await closers.closeAll()
   }
-}
-
-function conflict(message: string): GrapevineError {
-  return new GrapevineError('CLUSTER_CONFLICT', message)
 }

@@ -9,7 +9,7 @@ import { dirname, join, resolve } from 'node:path'
 import { coordinationKeys, type CoordinationKeys } from '../../coordination/records/keys.ts'
 import { decodeMode } from '../../coordination/records/mode-record.ts'
 import type { NodeConfig } from '../config/schema.ts'
-import { GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { clusterConflict, GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import type { BasePorts } from '../../core/ports/base-ports.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { Store, StorePage } from '../../core/ports/storage/store.ts'
@@ -95,8 +95,7 @@ async function convert(
     // The id is also free if an interrupted migration has already registered this directory under it.
     const isFree = last === undefined || last.isRetired || last.dataDirId?.split('.')[0] === disks.get(dir)
     if (isFree && !isRunning) return
-    throw new GrapevineError(
-      'CLUSTER_CONFLICT',
+    throw clusterConflict(
       `the cluster already has a node named ${member}; drain and stop it, or run "grapevine nodes forget ${member}" if it is permanently lost; then repeat this command`,
     )
   }
@@ -174,8 +173,7 @@ function assertNoConflicts({
       : []),
   ]
   if (conflicts.length === 0) return
-  throw new GrapevineError(
-    'CLUSTER_CONFLICT',
+  throw clusterConflict(
     `the cluster already has ${conflicts.join(' and ')}; nothing was changed; remove them from the cluster, or pass --discard-conflicts to keep them and discard this node's`,
   )
 }

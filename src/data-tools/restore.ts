@@ -16,7 +16,7 @@ import {
 import { coordinationKeys } from '../../coordination/records/keys.ts'
 import type { ConnectorDefinition } from '../../core/ports/queues.ts'
 import type { NodeConfig } from '../config/schema.ts'
-import { GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { clusterConflict, GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { StorePage } from '../../core/ports/storage/store.ts'
@@ -215,13 +215,11 @@ function assertReplaceable(
   { discardReplica }: RestoreOptions,
 ): void {
   if (isRunning)
-    throw new GrapevineError(
-      'CLUSTER_CONFLICT',
+    throw clusterConflict(
       `${member} is a member of the cluster: it is running, is failing over, or crashed moments ago; stop it or wait, then repeat this command`,
     )
   if (replicaHost !== undefined && !discardReplica)
-    throw new GrapevineError(
-      'CLUSTER_CONFLICT',
+    throw clusterConflict(
       `${replicaHost} holds a replica of ${member}, which is newer than any backup; start ${replicaHost} and let ${member} fail over, ` +
         'or pass --discard-replica if that replica is lost or unwanted',
     )

@@ -1,6 +1,6 @@
 /** Keeps trials (src/node/wiring/trial.ts) and real clusters apart when a data directory is imported. */
 import { resultOf } from '../../coordination/store/store-calls.ts'
-import { GrapevineError } from '../../core/errors.ts'
+import { clusterConflict, type GrapevineError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/ids.ts'
 import { isTrialCluster, markAsTrial } from '../node/wiring/trial.ts'
 import type { ClusterContext } from './session-records.ts'
@@ -27,8 +27,7 @@ export async function checkTrial(
     .flatMap(({ key }) => keys.parseIncarnation(key) ?? [])
     .filter(id => !members.includes(id))
   if (others.length > 0)
-    throw new GrapevineError(
-      'CLUSTER_CONFLICT',
+    throw clusterConflict(
       `the configured etcd holds a trial of this cluster (${others.join(', ')}); restore this node with --trial too, or use another etcd`,
     )
 }
@@ -44,8 +43,7 @@ export async function recordTrial(cluster: ClusterContext, isTrial: boolean): Pr
 }
 
 function realCluster(): GrapevineError {
-  return new GrapevineError(
-    'CLUSTER_CONFLICT',
+  return clusterConflict(
     'the configured etcd already holds this cluster, which a trial must not touch; set coordination.etcd.endpoints to an empty scratch etcd',
   )
 }

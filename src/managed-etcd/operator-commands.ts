@@ -1,7 +1,7 @@
 /** The `grapevine etcd` commands that inspect or change the membership. They work whether or not the node is running. */
 import type { EtcdAdmin } from '../../coordination/etcd/etcd-admin.ts'
 import { faultReason, NEEDS_OPERATOR } from '../../coordination/etcd/etcd-faults.ts'
-import { GrapevineError } from '../../core/errors.ts'
+import { clusterConflict, GrapevineError } from '../../core/errors.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import { votersOf, type Voter } from '../config/etcd-voters.ts'
 import type { NodeConfig } from '../config/schema.ts'
@@ -23,7 +23,7 @@ export async function submitRequest(config: NodeConfig, request: MemberRequest, 
   const directory = new MemberDirectory(config)
   await directory.open()
   const refusal = await withSurvey(config, clock, survey => refusalOf(request, survey, self, directory))
-  if (refusal !== undefined) throw conflict(refusal)
+  if (refusal !== undefined) throw clusterConflict(refusal)
   await directory.saveRequest(request)
 }
 
@@ -59,13 +59,14 @@ export function removeMember(config: NodeConfig, nodeId: string, clock: Clock): 
     if (cluster === undefined) throw new GrapevineError('ETCD_UNREACHABLE', NO_QUORUM)
     const { memberId } = statusOf(survey).members.find(status => status.nodeId === nodeId) ?? {}
     const member = cluster.members.find(candidate => hexId(candidate) === memberId)
-    if (member === undefined) throw conflict(`${nodeId} is not an etcd member; see "grapevine etcd status"`)
+    if (member === undefined)
+      throw clusterConflict(`${nodeId} is not an etcd member; see "grapevine etcd status"`)
     if (isResponding(survey, member))
-      throw conflict(
+      throw clusterConflict(
         `the etcd member of ${nodeId} is running and would join again; stop that node, or restart it with a list of voters that omits it`,
       )
     await admin.remove(cluster.url, member.id).catch((error: unknown) => {
-      throw conflict(`etcd did not confirm the removal (${faultReason(error)}); retry`)
+      throw clusterConflict(`etcd did not confirm the removal (${faultReason(error)}); retry`)
     })
   })
 }
@@ -91,8 +92,4 @@ async function withSurvey<T>(
   } finally {
     admin.close()
   }
-}
-
-function conflict(message: string): GrapevineError {
-  return new GrapevineError('CLUSTER_CONFLICT', message)
 }
