@@ -28,6 +28,11 @@ export function isDeeperThan(value: unknown, levels: number): boolean {
   return false
 }
 
+/** Depends on the order of the keys, so it suits values that come from the same schema. */
+export function isSameJson(a: unknown, b: unknown): boolean {
+  return JSON.stringify(a) === JSON.stringify(b)
+}
+
 type Guard<T> = (value: unknown) => value is T
 
 type Shape = Readonly<Record<string, Guard<unknown>>>

@@ -3,6 +3,7 @@ import { within } from '../../core/promises.ts'
 import { connectorQueue, formerRemoteFiltersAfter, hasMapping } from '../../core/queues/connector-queue.ts'
 import { isDelay, SECOND_DELAY_CONNECTOR } from '../../core/queues/delay-queue.ts'
 import { errorMessage } from '../../core/errors.ts'
+import { isSameJson } from '../../core/json-value.ts'
 import { isLink, readsRetained, LINK_TO_ITSELF } from '../../core/ports/bridges.ts'
 import type {
   ConnectorAdapters,
@@ -189,7 +190,7 @@ export class BrokerConnectors implements ConnectorControl, Feature {
     }
     const mustWait = readsRetained(definition) && !this.#ports.sharedIndex.hasCompleteIndex
     const isUnchanged =
-      running !== undefined && running.dispatcher === dispatcher && isSame(running.definition, definition)
+      running !== undefined && running.dispatcher === dispatcher && isSameJson(running.definition, definition)
     if (isUnchanged && !mustWait) return
     running?.stop()
     this.#partitions.delete(name)
@@ -222,7 +223,7 @@ function withDefinition(
       `the connector has revision ${revision}, not ${expectedRevision}; review it and try again`,
     )
   if (older !== undefined && partitions !== definition.partitions) return BUSY
-  if (isSame(connector, definition)) return current
+  if (isSameJson(connector, definition)) return current
   const formerRemoteFilters = formerRemoteFiltersAfter(current, definition)
   return {
     ...current,
@@ -231,11 +232,6 @@ function withDefinition(
     partitions,
     revision: revision + 1,
   }
-}
-
-/** Comparing JSON is sufficient, because the schema fixes the order of the keys. */
-function isSame(a: ConnectorDefinition | undefined, b: ConnectorDefinition | undefined): boolean {
-  return JSON.stringify(a) === JSON.stringify(b)
 }
 
 const DELETED = conflict('the connector with this id has been deleted; review the connectors and try again')

@@ -3,6 +3,7 @@ import type { CoordinationContext } from '../../coordination/coordination-contex
 import { SettingFollower } from '../../coordination/settings/setting-follower.ts'
 import { withRetries } from '../../coordination/store/store-calls.ts'
 import { ruleSetting } from './rule-setting.ts'
+import { isSameJson } from '../../core/json-value.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { Feature } from '../../core/ports/feature.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
@@ -158,8 +159,4 @@ export class BrokerRules implements RuleControl, Feature {
     this.#ports.ingress.rules = this.list.rules.length === 0 ? undefined : compiled
     return compiled
   }
-}
-
-function isSameJson(a: unknown, b: unknown): boolean {
-  return JSON.stringify(a) === JSON.stringify(b)
 }
