@@ -2,7 +2,7 @@
  * The cluster token holds everything that `join` needs, including the only copies of the CA keys. Its text is one line,
  * `grapevine-token.VERSION.CONTENT.CHECKSUM`: the content is JSON in base64url, and the checksum is the content's SHA-256 in hex.
  */
-import { createHash, randomBytes, X509Certificate } from 'node:crypto'
+import { hash, randomBytes, X509Certificate } from 'node:crypto'
 import { decodeText } from '../../core/decode-text.ts'
 import { GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import { readBounded } from '../../src/config/read-bounded.ts'
@@ -43,7 +43,7 @@ export function createToken(cluster: string, voters: readonly string[], nowMs: n
 
 export function encodeToken(token: ClusterToken): string {
   const content = Buffer.from(JSON.stringify(token)).toString('base64url')
-  return `${PREFIX}.${VERSION}.${content}.${checksumOf(content)}\n`
+  return `${PREFIX}.${VERSION}.${content}.${hash('sha256', content)}\n`
 }
 
 /** Reads a file or pipe, ignoring white space. Throws CLUSTER_TOKEN_INVALID, whose message never quotes the token. */
@@ -60,7 +60,7 @@ export async function readToken(file: string): Promise<ClusterToken> {
     throw invalid(`${file} is not a cluster token; use the file that "grapevine init" wrote`)
   if (/^\d+$/.test(version) && version !== VERSION)
     throw invalid(`${file} was written by a newer Grapevine; upgrade this machine`)
-  if (version !== VERSION || checksum.join() !== checksumOf(content))
+  if (version !== VERSION || checksum.join() !== hash('sha256', content))
     throw invalid(`${file} is truncated or damaged; copy it again`)
   return JSON.parse(Buffer.from(content, 'base64url').toString()) as ClusterToken
 }
@@ -81,10 +81,6 @@ function textOf(bytes: Uint8Array = new Uint8Array()): string {
   } catch {
     return ''
   }
-}
-
-function checksumOf(content: string): string {
-  return createHash('sha256').update(content).digest('hex')
 }
 
 function invalid(message: string): GrapevineError {

@@ -5,14 +5,14 @@
  * A single exchange does not reveal whether a user exists: an unknown user gets a normal challenge and fails at the proof, like a wrong
  * password. An exchange succeeds at most once, and only for a proof over exactly its own messages.
  */
-import { timingSafeEqual } from 'node:crypto'
+import { hash, timingSafeEqual } from 'node:crypto'
 import type {
   AuthenticationExchange,
   AuthenticationOutcome,
 } from '../../../core/ports/enhanced-authentication.ts'
 import { saslPrepared } from './saslprep.ts'
 import { parseClientFinal, parseClientFirst } from './scram-messages.ts'
-import { hmacSha256, sha256, type ScramVerifier } from './scram-verifier.ts'
+import { hmacSha256, type ScramVerifier } from './scram-verifier.ts'
 
 /** MQTT 5 section 2.4: Not authorized. */
 const NOT_AUTHORIZED = 0x87
@@ -85,7 +85,7 @@ function verify(challenge: Challenge, data: Uint8Array): AuthenticationOutcome {
   const signature = hmacSha256(storedKey, authMessage)
   const clientKey = final.proof.map((byte, index) => byte ^ (signature[index] ?? 0))
   const serverSignature = hmacSha256(serverKey, authMessage)
-  const isProof = timingSafeEqual(sha256(clientKey), storedKey)
+  const isProof = timingSafeEqual(hash('sha256', clientKey, 'buffer'), storedKey)
   if (!found.isKnown) return failure(`there is no user ${inLog(username)}`)
   if (!isProof) return failure(`wrong password of user ${inLog(username)}`)
   const answer = Buffer.from(`v=${serverSignature.toString('base64')}`)

@@ -1,4 +1,4 @@
-import { createHash, createHmac, pbkdf2Sync } from 'node:crypto'
+import { createHmac, hash, pbkdf2Sync } from 'node:crypto'
 import { saslPrepared } from './saslprep.ts'
 
 /** Stored instead of a password (RFC 5802 section 3). A leaked verifier allows offline guessing, but is not enough to log in. */
@@ -23,10 +23,6 @@ export function hmacSha256(key: Uint8Array, message: string): Buffer {
   return createHmac('sha256', key).update(message).digest()
 }
 
-export function sha256(data: Uint8Array): Buffer {
-  return createHash('sha256').update(data).digest()
-}
-
 /**
  * Derives the verifier of a password. Runs PBKDF2 synchronously, so it is for tools, not for a running node. Throws a
  * RangeError with a user-facing message if `saslPrepared` rejects the password, or the iterations or salt are out of
@@ -41,7 +37,7 @@ export function makeVerifier(password: string, iterations: number, salt: Uint8Ar
   return {
     iterations,
     salt: Uint8Array.from(salt),
-    storedKey: sha256(hmacSha256(salted, 'Client Key')),
+    storedKey: hash('sha256', hmacSha256(salted, 'Client Key'), 'buffer'),
     serverKey: hmacSha256(salted, 'Server Key'),
   }
 }
