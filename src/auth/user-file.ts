@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto'
+import type { Stats } from 'node:fs'
 import { chmod, chown, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { decodeText } from '../../core/decode-text.ts'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
@@ -68,11 +69,7 @@ function userOf(line: string): string | undefined {
   return end === -1 ? undefined : line.slice(0, end).trim()
 }
 
-async function replaceFile(
-  path: string,
-  text: string,
-  before: { readonly mode: number; readonly uid: number; readonly gid: number } | undefined,
-): Promise<void> {
+async function replaceFile(path: string, text: string, before: Stats | undefined): Promise<void> {
   const next = `${path}.new`
   try {
     await writeFile(next, text, { mode: 0o600, flag: 'wx' })

@@ -3,7 +3,7 @@ import { gauge } from '../../core/metric-builders.ts'
 import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type { Finding } from '../health/health-report.ts'
-import type { NoteFile } from './data-dir.ts'
+import type { NoteFile } from '../../core/ports/note-file.ts'
 
 const WINDOW_MS = 3_600_000
 /** This many crashes within the window are a crash loop. */

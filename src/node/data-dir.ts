@@ -3,6 +3,7 @@ import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from 'nod
 import { hostname } from 'node:os'
 import { join, resolve } from 'node:path'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import type { NoteFile } from '../../core/ports/note-file.ts'
 import type { NodeId, DataDirIdentity } from '../../core/ids.ts'
 import { tryParseJson } from '../../core/json-value.ts'
 import { MANAGED_ETCD_DIR } from '../../core/managed-etcd-dir.ts'
@@ -165,12 +166,6 @@ export function saveOpenBootId(dir: string, run: string | undefined): Promise<vo
 /** Makes `wasLeftOpen` true, so that the node recovers from its replica before it joins again. Throws DATA_DIR_UNWRITABLE. */
 export function markIncomplete(dir: string): Promise<void> {
   return writeNote(dir, RUN_FILE, 'incomplete')
-}
-
-/** A small text file in the data directory; undefined stands for a missing file. Both methods throw DATA_DIR_UNWRITABLE. */
-export interface NoteFile {
-  read(): Promise<string | undefined>
-  write(text: string | undefined): Promise<void>
 }
 
 /** Returns the file that counts undelivered webhook events. */

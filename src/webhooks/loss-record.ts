@@ -1,13 +1,8 @@
 import { errorMessage } from '../../core/errors.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
+import type { NoteFile } from '../../core/ports/note-file.ts'
 import { isLoss, type Loss, type WebhookTarget } from './webhook-target.ts'
-
-/** A short string that is persisted across restarts. Writing undefined deletes it. */
-export interface PersistentText {
-  read(): Promise<string | undefined>
-  write(text: string | undefined): Promise<void>
-}
 
 const SAVE_INTERVAL_MS = 2000
 
@@ -17,7 +12,7 @@ const SAVE_INTERVAL_MS = 2000
  */
 export class LossRecord {
   readonly #targets: readonly WebhookTarget[]
-  readonly #file: PersistentText
+  readonly #file: NoteFile
   readonly #logger: Logger
   #saved: string | undefined
   #saving: Promise<void> | undefined
@@ -25,7 +20,7 @@ export class LossRecord {
   #isOpen = false
   #hasFailed = false
 
-  constructor(targets: readonly WebhookTarget[], file: PersistentText, logger: Logger) {
+  constructor(targets: readonly WebhookTarget[], file: NoteFile, logger: Logger) {
     this.#targets = targets
     this.#file = file
     this.#logger = logger

@@ -3,12 +3,13 @@ import { readCaFile } from '../auth/http-caller.ts'
 import { limits } from '../../core/limits.ts'
 import type { ClientEvent } from '../../core/ports/operator/client-events.ts'
 import type { Clock } from '../../core/ports/clock.ts'
+import type { NoteFile } from '../../core/ports/note-file.ts'
 import type { NodeEvents, WebhookEvent } from '../../core/ports/operator/node-events.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type { Publication } from '../../core/publication.ts'
 import { levelsMatch } from '../../core/topic.ts'
 import { clientEventView, messageView, type EventFields } from './event-views.ts'
-import { LossRecord, type PersistentText } from './loss-record.ts'
+import { LossRecord } from './loss-record.ts'
 import { WebhookCaller } from './webhook-caller.ts'
 import { WebhookTarget, type Loss, type QueuedEvent } from './webhook-target.ts'
 import { metricBuilders } from '../../core/metric-builders.ts'
@@ -32,7 +33,7 @@ interface WebhooksOptions {
 
 interface WebhooksPorts extends BasePorts {
   /** Persists the number of undelivered events across restarts; see `LossRecord`. */
-  readonly lossFile: PersistentText
+  readonly lossFile: NoteFile
 }
 
 interface Receiver extends Pick<WebhookConfig, 'events'> {

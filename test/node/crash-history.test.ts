@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { CrashHistory } from '../../src/node/crash-history.ts'
-import type { NoteFile } from '../../src/node/data-dir.ts'
+import type { NoteFile } from '../../core/ports/note-file.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 
 const MINUTE_MS = 60_000

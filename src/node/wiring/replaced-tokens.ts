@@ -14,7 +14,8 @@ import { machineOf, UNUSED_SETTING, type Member } from '../../../core/ports/memb
 import { listTokens } from '../../admin/callers.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import { comparedKeys, fingerprintOf, tokenFingerprint } from '../../config/setting-fingerprints.ts'
-import { INITIAL_TOKEN, tokenHistoryFile, type NoteFile } from '../data-dir.ts'
+import type { NoteFile } from '../../../core/ports/note-file.ts'
+import { INITIAL_TOKEN, tokenHistoryFile } from '../data-dir.ts'
 import type { Startup } from './startup.ts'
 
 const CHECK_INTERVAL_MS = 2000
