@@ -99,6 +99,8 @@ async function convert(
       `the cluster already has a node named ${member}; drain and stop it, or run "grapevine nodes forget ${member}" if it is permanently lost; then repeat this command`,
     )
   }
+  const setCoordination = async (dir: string, node: string, coordination: string): Promise<void> =>
+    writeMarker(dir, { ...(await readMarker(dir)), cluster, node, coordination })
   const etcd = await openCoordination(config, firstStore, options)
   try {
     const context = {
@@ -114,10 +116,10 @@ async function convert(
     const plan = await planImport(context)
     if (!options.discardConflicts) assertNoConflicts(plan)
     if (options.isDryRun) return plan
-    await setCoordination(dataDir, cluster, config.node.id, 'migrating')
+    await setCoordination(dataDir, config.node.id, 'migrating')
     const report = await importIntoCluster(context, plan)
     // The marker file of the top directory, which is worker 0's, comes last, because it declares the migration complete.
-    for (const { dir, nodeId } of workers.toReversed()) await setCoordination(dir, cluster, nodeId, 'etcd')
+    for (const { dir, nodeId } of workers.toReversed()) await setCoordination(dir, nodeId, 'etcd')
     return report
   } finally {
     await etcd.close()
@@ -144,15 +146,6 @@ async function readEmbeddedSettings(
   } finally {
     await embedded.close()
   }
-}
-
-async function setCoordination(
-  dir: string,
-  cluster: string,
-  node: string,
-  coordination: string,
-): Promise<void> {
-  await writeMarker(dir, { ...(await readMarker(dir)), cluster, node, coordination })
 }
 
 function assertNoConflicts({
