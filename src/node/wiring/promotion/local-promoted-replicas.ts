@@ -112,25 +112,18 @@ export class LocalPromotedReplicas implements PromotedReplicas {
           break
         }
         const isTooLarge = systemErrorCode(error) === 'HEAP_TOO_SMALL'
-        this.#logFailure(
-          replica.nodeId,
-          isTooLarge
-            ? 'the sessions of the failed node do not fit in the heap; nothing is lost: restart this node with more memory or a larger heap (NODE_OPTIONS=--max-old-space-size=MIB)'
-            : errorMessage(error),
-        )
+        if (!this.#isClosed)
+          logger.warn('failover attempt failed; retrying', {
+            event: 'failover.attempt-failed',
+            standsInFor: replica.nodeId,
+            reason: isTooLarge
+              ? 'the sessions of the failed node do not fit in the heap; nothing is lost: restart this node with more memory or a larger heap (NODE_OPTIONS=--max-old-space-size=MIB)'
+              : errorMessage(error),
+          })
         await pause(clock, isTooLarge ? TOO_LARGE_RETRY_MS : backoff.next())
       }
       if (isGivenUp()) break
     }
     return undefined
-  }
-
-  #logFailure(standsInFor: NodeId, reason: string): void {
-    if (!this.#isClosed)
-      this.#context.logger.warn('failover attempt failed; retrying', {
-        event: 'failover.attempt-failed',
-        standsInFor,
-        reason,
-      })
   }
 }
