@@ -6,14 +6,12 @@ import { io } from './io.ts'
 
 /** Prompts twice without echo on a terminal; otherwise reads the first line of standard input. */
 export async function readPassword(username: string): Promise<string> {
-  const password = io().stdin.isTTY
-    ? await askTwice(`password for ${username}: `, 'repeat the password: ')
-    : await firstLine()
+  const password = io().stdin.isTTY ? await askTwice(username) : await firstLine()
   if (password === '') throw new UsageError('the password is empty')
   return password
 }
 
-async function askTwice(...questions: readonly [string, string]): Promise<string> {
+async function askTwice(username: string): Promise<string> {
   const silence = new Writable({ write: (_chunk, _encoding, done) => done() })
   const terminal = createInterface({ input: io().stdin, output: silence, terminal: true })
   const gone = new Promise<never>((_resolve, reject) => {
@@ -26,8 +24,8 @@ async function askTwice(...questions: readonly [string, string]): Promise<string
     return answer
   }
   try {
-    const password = await ask(questions[0])
-    if ((await ask(questions[1])) !== password)
+    const password = await ask(`password for ${username}: `)
+    if ((await ask('repeat the password: ')) !== password)
       throw new Error('the passwords do not match; nothing was changed')
     return password
   } finally {

@@ -35,6 +35,7 @@ const FILES_WITH_COMMENTS = ['auth.passwordFile', 'auth.aclFile', 'auth.scram.fi
 /** Slows down the guessing of a token by someone who can read etcd. */
 const HASH_ITERATIONS = 50_000
 const FINGERPRINT_BYTES = 6
+const deriveKey = promisify(pbkdf2)
 
 export function comparedKeys(): ConfigKey[] {
   return configKeys().filter(({ path }) => COMPARED_KEYS.some(pattern => pattern.test(path)))
@@ -59,13 +60,7 @@ export function tokenFingerprint(cluster: string, token: string): Promise<string
 
 async function slowHash(cluster: string, path: string, value: unknown): Promise<string> {
   const salt = `${cluster} ${path}`
-  const hash = await promisify(pbkdf2)(
-    JSON.stringify(value),
-    salt,
-    HASH_ITERATIONS,
-    FINGERPRINT_BYTES,
-    'sha256',
-  )
+  const hash = await deriveKey(JSON.stringify(value), salt, HASH_ITERATIONS, FINGERPRINT_BYTES, 'sha256')
   return hash.toString('base64url')
 }
 

@@ -81,15 +81,9 @@ export class OperatorMessages implements MessageControl {
     const message = this.#describe(found)
     const known = wholeOf(found)
     if (known !== undefined) return { ...message, payload: known.payload }
-    return new Promise(resolve => {
-      retained.complete(topic, whole =>
-        resolve(
-          whole === undefined
-            ? { ...message, payload: undefined }
-            : { ...this.#describe(whole), payload: whole.payload },
-        ),
-      )
-    })
+    const whole = await new Promise<Publication | undefined>(resolve => retained.complete(topic, resolve))
+    if (whole === undefined) return { ...message, payload: undefined }
+    return { ...this.#describe(whole), payload: whole.payload }
   }
 
   *#matching({ filter, text }: RetainedQuery): Generator<RetainedMessage | undefined> {
