@@ -18,17 +18,12 @@ import type { ImportedRecords } from '../../src/auth/import/imported-records.ts'
 import { assertWithinTenants } from '../../src/auth/tenants/tenant-constraints.ts'
 import type { AdminClient } from '../admin/admin-client.ts'
 import { adminClient, type AdminArguments } from '../admin/admin-options.ts'
-import { LIST, TEXT, toggle, withLists } from '../define-command.ts'
+import { LIST, TEXT, toggle, withLists, type OptionsOf } from '../define-command.ts'
 import { say, UsageError } from '../errors.ts'
 import { print, printResult } from '../io.ts'
 import { progressBar } from '../progress-bar.ts'
-import { IMPORT_FORMATS, readImport, type ImportSource } from './read-import.ts'
+import { IMPORT_FORMATS, readImport } from './read-import.ts'
 import { fetchRecords, recordName, reportConfirmation } from './record-requests.ts'
-
-interface ImportArguments extends AdminArguments, ImportSource {
-  readonly overwrite: boolean
-  readonly 'dry-run': boolean
-}
 
 interface Contents {
   readonly roles: readonly (RoleRecord & { readonly name: string })[]
@@ -40,7 +35,7 @@ const REQUEST_BYTES_MAX = 512 * 1024
 /** Upper bound on what a stored record adds to its exported form. */
 const RECORD_OVERHEAD_BYTES = 48
 
-export function addImportOptions(yargs: Argv<AdminArguments>): Argv<ImportArguments> {
+export function addImportOptions(yargs: Argv<AdminArguments>) {
   return withLists(yargs, ['role'])
     .positional('file', { type: 'string', demandOption: true })
     .option('format', { choices: IMPORT_FORMATS, demandOption: true })
@@ -62,7 +57,7 @@ export async function exportUsers(argv: AdminArguments): Promise<void> {
   print(`{"tenants":${tenants},"roles":[${lines(roles)}\n],"users":[${lines(users)}\n]}`)
 }
 
-export async function importUsers(argv: ImportArguments): Promise<void> {
+export async function importUsers(argv: OptionsOf<typeof addImportOptions>): Promise<void> {
   const { file, overwrite, 'dry-run': dryRun } = argv
   const client = adminClient(argv)
   const existing = await fetchContents(client)
