@@ -1,13 +1,14 @@
 import type { IncomingMessage } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { GrapevineError } from '../../core/errors.ts'
-import { isObject } from '../../core/json-value.ts'
+import { isObject, isString, objectOf } from '../../core/json-value.ts'
 import { toHttpsUrl, toHttpUrl } from '../../src/config/host-port.ts'
 import { requestOf, requiredFields, type Operation } from '../../src/schemas/admin/operation.ts'
 import { AdminAccessError, connectionError } from './connection-errors.ts'
 import { sendRequest } from './http-request.ts'
 
 const TIMEOUT_MS = 5000
+const isApiError = objectOf({ error: objectOf({ code: isString, message: isString }) })
 
 /** Thrown if a Grapevine node responds with NOT_FOUND for a route, usually because it runs an older version. */
 export class UnknownRouteError extends GrapevineError {}
@@ -91,7 +92,7 @@ export class AdminClient {
   }
 
   #fail({ statusCode }: IncomingMessage, answer: unknown): never {
-    const fault = apiErrorOf(answer)
+    const fault = isApiError(answer) ? answer.error : undefined
     if (statusCode === 401 && fault !== undefined && /^the (JWT|cluster has replaced)/.test(fault.message))
       throw new AdminAccessError(`${this.url}: ${fault.message}`)
     if (statusCode === 401)
@@ -132,10 +133,4 @@ function checkPathNames({ path }: Operation, input: object): void {
 function resembles(answer: unknown, operation: Operation): boolean {
   const fields = requiredFields(operation).slice(0, 2)
   return isObject(answer) && fields.every(field => field in answer)
-}
-
-function apiErrorOf(answer: unknown): { readonly code: string; readonly message: string } | undefined {
-  if (!isObject(answer) || !isObject(answer['error'])) return undefined
-  const { code, message } = answer['error']
-  return typeof code === 'string' && typeof message === 'string' ? { code, message } : undefined
 }

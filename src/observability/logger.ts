@@ -61,13 +61,12 @@ const COLOURS: Readonly<Record<string, number>> = { debug: 34, info: 32, warn: 3
 function prettyLine(line: string, isColoured: boolean): string {
   const { level, time, node, msg, ...rest } = JSON.parse(line) as Record<string, string | undefined>
   const at = new Date(time ?? 0)
-  const clock = [at.getHours(), at.getMinutes(), at.getSeconds()].map(part => String(part).padStart(2, '0'))
   const ms = String(at.getMilliseconds()).padStart(3, '0')
   const label = (level ?? '').toUpperCase()
   const shown = isColoured ? `\u001b[${COLOURS[level ?? ''] ?? 0}m${label}\u001b[0m` : label
   const who = node === undefined ? '' : `${node}  `
   const fields = Object.keys(rest).length === 0 ? '' : ` ${JSON.stringify(rest)}`
-  return `[${clock.join(':')}.${ms}] ${shown}: ${who}${msg ?? ''}${fields}\n`
+  return `[${at.toTimeString().slice(0, 8)}.${ms}] ${shown}: ${who}${msg ?? ''}${fields}\n`
 }
 
 class PinoAdapter implements Logger {
