@@ -539,6 +539,45 @@ describe('A subscriber’s last retained write', () => {
         assert.deepEqual(await received(), ['stored', 'older', 'stored'])
       })
 
+      describe('and that is a recent one from a migration tail', () => {
+        function sendFromTail(publication: RetainedEntry): Promise<string[]> {
+          const session = harness.broker.sessions.held.get('reader') ?? assert.fail()
+          const queued = { ...withQueuedStamp({ publication, target: undefined }), stamp: undefined }
+          session.queue.holdFrom = session.queue.nextPosition
+          session.deliver(queued, session.subscriptions.get('#') ?? assert.fail())
+          session.queue.holdFrom = Infinity
+          session.pump()
+          return received()
+        }
+
+        for (const newer of ['newer', ''])
+          it(`is not repeated if an older QoS 0 write is stored after "${newer}" has been sent`, async () => {
+            const [older] = entriesOf(0, 'older')
+            const [stored] = entriesOf(1, newer)
+            await sendFromTail(stored!)
+            await storeThroughAntiEntropy(older!)
+            await storeThroughAntiEntropy(stored!)
+            assert.deepEqual(await received(), [newer])
+          })
+
+        it('is a newer QoS 0 write whose forward was lost', async () => {
+          await sendFromTail(entriesOf(1, 'older')[0]!)
+          await storeThroughAntiEntropy(entriesOf(0, 'stored')[0]!)
+          assert.deepEqual(await received(), ['older', 'stored'])
+        })
+
+        it('is repeated only to another subscriber if it has QoS 0 and its forward was lost', async () => {
+          const other = await harness.connect('other')
+          await harness.subscribe(other, '#')
+          await harness.clock.advance(1000)
+          const [stored] = entriesOf(0, 'stored')
+          await sendFromTail({ ...stored!, qos: 1 })
+          await storeThroughAntiEntropy(stored!)
+          assert.deepEqual(await received(), ['stored'])
+          assert.deepEqual(payloadsOf(await receiveAll(harness, other)), ['stored'])
+        })
+      })
+
       it('is not repeated because another session’s queue has sent an older one', async () => {
         const other = await harness.connect('other')
         await harness.subscribe(other, '#')

@@ -233,7 +233,8 @@ export class RetainedRepeats implements RepeatPort {
     const missedAtMs = last?.deliveredAtMs ?? (mayHaveReturned ? Infinity : publishedAtMs)
     const early = this.#sentEarly.get(match.subscriber)
     const isOwed = compareStamps(early?.get(topic) ?? stamp, stamp) === 0 && early?.delete(topic) === true
-    if (isOwed || (mayBeMissed && wasSubscribedAt(match, missedAtMs))) this.#postpone(match.subscriber, topic)
+    const mayLack = mayBeMissed && !this.#stored.wasReceivedAhead(write, match.subscriber)
+    if (isOwed || (mayLack && wasSubscribedAt(match, missedAtMs))) this.#postpone(match.subscriber, topic)
   }
 
   /** Call for a message that anti-entropy has removed without a tombstone. */

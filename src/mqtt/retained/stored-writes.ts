@@ -70,6 +70,12 @@ export class StoredWrites {
     return ahead !== undefined && ahead.write.stamp === write.stamp && ahead.sentBy?.has(session) === false
   }
 
+  /** True if the session has had this write or a newer one before this member stored it, as from a migration tail. */
+  wasReceivedAhead({ topic, stamp }: RetainedEntry, session: Recipient): boolean {
+    const ahead = this.#ahead.get(topic)
+    return ahead?.sentBy?.has(session) === true && compareStamps(ahead.write.stamp, stamp) >= 0
+  }
+
   /** Returns the newest write that this member has in memory. Its payload may be missing. */
   latestOf(topic: string): RetainedEntry | undefined {
     const stored = newerOf(this.#retained.entryOf(topic), this.#retained.sharing?.recentOf(topic))
