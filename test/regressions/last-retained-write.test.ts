@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
+import { mock } from 'node:test'
 import type { SimClient } from '../../sim/clients/sim-client.ts'
 import { ClusterWorld } from '../node/support/cluster-world.ts'
-import { brokerOf } from './support.ts'
+import { advanceUntil, brokerOf } from './support.ts'
 
 const TOMBSTONE_TTL_MS = 10_000
 /** Long enough for a sweep to remove an expired tombstone. */
@@ -133,6 +134,49 @@ describe('A subscriber’s last retained write after a long outage', () => {
       await reconnect()
       assert.deepEqual(received(), ['writer-1', ''])
     })
+  })
+
+  describe('after a queued message that its node has missed, and has got through a failover while alone', () => {
+    async function failOver(isDeleted: boolean, workers: number): Promise<void> {
+      const retained = { retainedTombstoneTtlMs: TOMBSTONE_TTL_MS }
+      world = await ClusterWorld.start(2, { nodes: 2, workers, retained })
+      await world.clock.advance(20_000)
+      const watcher = await world.subscribe('watcher', 'node-1', 'light')
+      writer = await world.connect('writer', 'node-1')
+      watcher.dropConnection(false)
+      await world.clock.advance(5000)
+      // The session's replica gets the message before the crash, but the indexes on that machine do not.
+      const survivors = world.nodes.filter(({ nodeId }) => nodeId.startsWith('node-0'))
+      for (const node of survivors) mock.method(brokerOf(node).mqtt.retained, 'apply', () => false)
+      writer.publish('light', 1, { retain: true })
+      await world.clock.advance(100)
+      if (isDeleted) writer.publish('light', 0, { retain: true, isEmpty: true })
+      await world.clock.advance(100)
+      for (const node of world.nodes) {
+        node.shouldRestart = false
+        node.crash('killed by the test')
+      }
+      await world.clock.advance(FORGET_MS)
+      for (const node of survivors) node.boot()
+      await advanceUntil(world, () => world.holdersOf('watcher').length > 0)
+      await world.connect('watcher', 'node-0')
+      await world.clock.advance(20_000)
+      for (const node of world.nodes) if (!survivors.includes(node)) node.boot()
+      await world.clock.advance(30_000)
+    }
+
+    for (const workers of [1, 2]) {
+      it(`is that message if the failed node returns with it (workers: ${workers})`, async () => {
+        await failOver(false, workers)
+        assert.notEqual(brokerOf(world.node('node-0')).mqtt.retained.get('light'), undefined)
+        assert.deepEqual(received(), ['writer-1'])
+      })
+
+      it(`is a single deletion if the failed node has deleted it (workers: ${workers})`, async () => {
+        await failOver(true, workers)
+        assert.deepEqual(received(), ['writer-1', ''])
+      })
+    }
   })
 
   it('is a deletion without waiting for the next sweep, if a peer still has an expired tombstone', async () => {

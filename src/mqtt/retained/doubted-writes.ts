@@ -4,8 +4,10 @@
  * Invariant: a doubt is resolved only after all members have flushed their forwards, so that the result neither overtakes nor duplicates one.
  */
 import { evictOldest } from '../../../core/collections/evict-oldest.ts'
+import { wallMsOf } from '../../../core/hybrid-clock.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
+import { covers } from '../../../core/retained/retained-coverage.ts'
 import {
   compareStamps,
   isErasure,
@@ -97,9 +99,14 @@ export class DoubtedWrites {
   /** Until anti-entropy has finished, the topic's message may still arrive. A reader waits only for the difference between clocks. */
   #check(): void {
     const { clock, forwarder } = this.#services
-    const { sharing } = this.#retained
+    const { sharing, coverage } = this.#retained
     const waitMs = sharing?.view === undefined ? (sharing?.agreedAgoMs ?? Infinity) : CHECK_INTERVAL_MS
-    const due = [...this.#doubts.values()].filter(({ sinceMs }) => sinceMs < clock.now() - waitMs)
+    // A failed node can return with a message that this one has missed, although it is no longer a member after its failover.
+    const periods =
+      sharing?.view === undefined && this.#retained.isAlone() ? coverage.current().periods : undefined
+    const due = [...this.#doubts.values()]
+      .filter(({ sinceMs }) => sinceMs < clock.now() - waitMs)
+      .filter(({ message }) => periods === undefined || covers(periods, wallMsOf(message.stamp.time)))
     const end = (offline: readonly unknown[]): void => {
       if (offline.length > 0) return
       for (const doubt of due)

@@ -71,6 +71,8 @@ export class RetainedMessages implements RetainedReplica {
   onRestamp: ((topic: string) => void) | undefined
   onDiscarded: ((message: RetainedEntry) => void) | undefined
   onIgnored: ((forwarded: RetainedEntry) => void) | undefined
+  /** True while no other machine of the cluster serves with an index to compare with. */
+  isAlone: () => boolean = () => false
   sharing: RetainedSharing | undefined
   readonly budget: ScanBudget
   readonly #scans: BackgroundScans

@@ -24,6 +24,11 @@ export function assembleRetained(
   const { coordinator, timeline, secret, localIndex, router, forwarder, interest, mqtt, placement } = parts
   const late = { index: localIndex, clock, retained: mqtt.retained, repeats: mqtt.repeats }
   mqtt.retained.limits.mayLackTopics = trackStartAlone(coordinator, options.nodeId)
+  mqtt.retained.isAlone = () =>
+    options.coordination.store !== 'embedded' &&
+    onOtherMachines(coordinator.members, options.nodeId).every(
+      ({ state, standIn }) => state === 'joining' || standIn !== undefined,
+    )
   return new RetainedReplication(
     {
       clock,
