@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { limits } from '../../core/limits.ts'
 import { STORE } from '../../sim/world/network-conditions.ts'
 import { ClusterWorld } from '../node/support/cluster-world.ts'
 import { advanceUntil, brokerOf } from './support.ts'
@@ -87,6 +88,41 @@ describe('A migrating session', () => {
     await world.clock.advance(1000)
 
     assert.deepEqual(world.receivedBy('device'), ['p-1'])
+  })
+
+  it('receives no duplicates after returning to an owner that had received more relayed messages than a snapshot lists', async () => {
+    const world = await ClusterWorld.start(1)
+    const device = await world.connect('device', 'node-0')
+    device.subscribe({ filter: 'commands', qos: 2, barrier: 'all' })
+    await world.subscribe('bystander', 'node-1', 'commands')
+    const publisher = await world.connect('p', 'node-2')
+    await world.clock.advance(500)
+
+    // The messages migrate with their publisher, and node-1 relays them. The originals stay in the outbox of node-2.
+    world.conditions.block('node-2', 'node-0')
+    const sent: string[] = []
+    while (sent.length < limits.idsAboveWatermarksMax + 10) {
+      publisher.publish('commands', 2)
+      sent.push(`p-${String(sent.length + 1)}`)
+      await advanceUntil(world, () => publisher.outstanding === 0)
+    }
+    publisher.disconnect()
+    publisher.connect('node-1')
+    await advanceUntil(world, () => world.receivedBy('device').length === sent.length)
+    await world.clock.advance(500)
+
+    // The originals arrive from the next incarnation, so no flush closes the session's gap.
+    world.node('node-2').crash('killed by the test')
+    for (const nodeId of ['node-1', 'node-0']) {
+      device.disconnect()
+      device.connect(nodeId)
+      await advanceUntil(world, () => device.isConnected)
+      await world.clock.advance(200)
+    }
+    world.conditions.unblock('node-2', 'node-0')
+    await world.clock.advance(10_000)
+
+    assert.deepEqual(world.receivedBy('device'), sent)
   })
 
   it('stays ended if a restored store names its previous owner again', async () => {

@@ -53,6 +53,16 @@ export class IngressGaps {
     )
   }
 
+  /** Narrows the gaps of previous owner `from` to the ranges that are also in `other`. */
+  intersect(from: NodeId, other: IngressGaps | undefined): void {
+    const kept = this.#gaps.filter(gap => gap.from !== from)
+    for (const gap of this.#gaps.filter(gap => gap.from === from))
+      for (const { incarnation, above, upTo } of other?.list() ?? [])
+        if (incarnation === gap.incarnation)
+          kept.push({ ...gap, above: Math.max(gap.above, above), upTo: Math.min(gap.upTo, upTo) })
+    this.#keep(kept)
+  }
+
   /** Removes the gaps of the `flushed` incarnations, which have sent everything. */
   close(flushed: ReadonlySet<Incarnation>): void {
     this.#gaps = this.#gaps.filter(({ incarnation }) => !flushed.has(incarnation))

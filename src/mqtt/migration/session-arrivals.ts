@@ -164,6 +164,9 @@ export class SessionArrivals implements ArrivingSessions {
     const isRouted = own !== undefined && replaced?.departure?.isWithdrawn !== true
     const seen = isRouted ? undefined : router.seenUpTo()
     this.#openGaps(session, staged, seen)
+    // All nodes have routed to the session here throughout, so of the messages seen here it lacks only those that it lacked before it left.
+    if (isRouted && replaced?.tails.length === 0)
+      session.history.gaps?.intersect(own.from, replaced.history.readWatermarks().gaps)
     closeFinishedTails(session.queue, marks)
     const arrival = waits.remember(session, known)
     journal.atomically(() => {
