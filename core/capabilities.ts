@@ -24,6 +24,8 @@ export const capabilities = {
   memberHorizon: { protocolLevel: 4 },
   /** The member reads merged acknowledgements among relayed frames (PROTOCOL 8.8). */
   mergedAcknowledgements: { protocolLevel: 4 },
+  /** The member reads ABSENT frames from the source of its retained index (routing/WIRE.md). */
+  absentBytes: { protocolLevel: 4 },
 } as const
 
 export type Capability = keyof typeof capabilities

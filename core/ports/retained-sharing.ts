@@ -29,6 +29,8 @@ export interface RemoteCursorListener {
 export interface SharedIndexView {
   /** Up to a second old, but it includes this worker's own messages. Each lookup refreshes it. */
   readonly usage: LimitUsage
+  /** The payloads that the source does not store, up to a second old; 0 until a source reports them. */
+  readonly absentBytes: number
   /** False until the source has first reported the tenants' usage. */
   readonly hasTenantUsage: boolean
   /** Returns the topic's version. If that is unknown, requests it and returns undefined. */

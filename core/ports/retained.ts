@@ -174,7 +174,7 @@ export interface RetainedReplica {
     readonly isShort: boolean
     /** True for a tenant's topic while the tenant is far from its limits. */
     hasSpareQuota(topic: string): boolean
-    /** True if the latest change created the topic, while the store is near `retained.messagesMax` or `retained.bytesMax`. */
+    /** True if the latest change may have created the topic, while the store is near `retained.messagesMax` or `retained.bytesMax`. */
     isNewNearLimit(topic: string): boolean
   }
   newTopicSet(): TopicSet

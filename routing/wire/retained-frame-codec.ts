@@ -113,6 +113,7 @@ const sharingFrames = {
     tenants: list(struct({ tenant: text, count: unsigned, byteCount: unsigned }), uint32),
     versions: list(struct({ stamp, payloadBytes: uint32, propertyBytes: uint32 })),
   }),
+  absent: frame(39, { byteCount: unsigned }),
 }
 
 /** The frames with which members measure each other's clocks. `sentAtMs` is on the timeline of the probe's sender. */

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { LEVEL_SHIFT } from '../../core/capabilities.ts'
 import { fullTopic } from '../../core/directory/tenant-names.ts'
 import { brokerMessage } from '../../src/mqtt/own-publications.ts'
 import { sources } from '../../src/mqtt/publish-origin.ts'
@@ -131,6 +132,55 @@ describe('the limits of a shared retained index', () => {
     await assertStored(20)
     assert.equal(await burst(C1, ['t/0'], 'y'.repeat(1000)), 0)
     assert.equal(await burst(C1, ['t/1'], 'y'.repeat(1001)), 1)
+  })
+
+  describe('while C0, but not A0, is at retained.bytesMax', () => {
+    /** Stores large payloads of which A0 is not a holder, so that it has space although C0 is full. */
+    async function fill(): Promise<void> {
+      stage = await SharingStage.start({ retained: { retainedBytesMax: 30_000 } })
+      const { placement } = stage.broker(A0).retainedReplication
+      const topics = numbered('large', 100).filter(
+        topic => !placement.holdersOf(topic).includes(stage.node(A0).nodeId),
+      )
+      for (const topic of topics.slice(0, 6)) await stage.publish(A0, topic, 'x'.repeat(5000))
+      await stage.until(() => stage.broker(A0).mqtt.retained.limits.absentBytes === 30_000, 30_000, 100)
+      await stage.pass(2100)
+      assert.equal(stage.broker(C0).mqtt.retained.limits.hasRoomFor('another', 1, 0), false)
+    }
+
+    async function assertUpdatable(): Promise<void> {
+      await stage.beginBatching(A1)
+      await stage.publish(A1, 'status', 'online')
+      await stage.pass(10)
+      await stage.publish(C0, 'status', 'offline')
+      await stage.pass(3000)
+      for (const worker of [A0, B0, C0]) assert.equal(await stage.valueOn(worker, 'status'), 'offline')
+    }
+
+    it('allow an update of a topic that a reader has just created', async () => {
+      await fill()
+      await assertUpdatable()
+    })
+
+    it('allow an update of a topic that a reader has recreated without seeing its deletion', async () => {
+      await fill()
+      await stage.publish(A1, 'status', 'first')
+      await stage.pass(10)
+      await stage.publish(B0, 'status', '')
+      await stage.pass(2100)
+      await assertUpdatable()
+    })
+
+    it('are reported without ABSENT frames to a reader of release 0.6.0', async () => {
+      await fill()
+      const absentBytes = () => stage.broker(A1).mqtt.retained.sharing?.view?.absentBytes
+      assert.equal(absentBytes(), 30_000)
+      stage.crash(A1)
+      stage.world.mesh.features.set(stage.node(A1).nodeId, 3 << LEVEL_SHIFT)
+      await stage.restart(A1)
+      await stage.pass(2100)
+      assert.equal(absentBytes(), 0)
+    })
   })
 
   it('let a returning worker share if the others already do, even at retained.bytesMax', async () => {

@@ -146,23 +146,24 @@ export class IndexReader implements CursorSource {
   }
 
   /** Returns false if the frame is invalid. */
-  handle(link: RetainedLink, frame: FrameOf<'status' | 'changes' | 'found' | 'sizes' | 'usage'>): boolean {
+  handle(
+    link: RetainedLink,
+    frame: FrameOf<'status' | 'changes' | 'found' | 'sizes' | 'usage' | 'absent'>,
+  ): boolean {
     this.#selector.responded(link)
     if (link !== this.source) return true
-    if (frame.type === 'status') {
-      this.#onStatus(frame)
-      return true
-    }
     if (frame.type === 'usage') return this.view.onUsage(frame)
-    if (frame.type === 'sizes') {
+    if (frame.type === 'status') this.#onStatus(frame)
+    else if (frame.type === 'absent') this.view.absentBytes = frame.byteCount
+    else if (frame.type === 'sizes') {
       this.#lookups.get(frame.request)?.(frame.sizes)
       this.#lookups.delete(frame.request)
-      return true
+    } else {
+      const entries = decodeEntries(frame.entries, this.#context.timeline.now())
+      if (entries === undefined) return false
+      if (frame.type === 'found') this.#onFound(frame, entries.map(detached))
+      else for (const entry of entries) this.#onChange(entry, frame.lastRequest)
     }
-    const entries = decodeEntries(frame.entries, this.#context.timeline.now())
-    if (entries === undefined) return false
-    if (frame.type === 'found') this.#onFound(frame, entries.map(detached))
-    else for (const entry of entries) this.#onChange(entry, frame.lastRequest)
     return true
   }
 

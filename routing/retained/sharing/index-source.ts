@@ -28,7 +28,7 @@ import { usageReport } from './usage-report.ts'
 
 type Request = Exclude<
   SharingFrame,
-  { type: 'time' | 'status' | 'changes' | 'found' | 'sizes' | 'stored' | 'usage' }
+  { type: 'time' | 'status' | 'changes' | 'found' | 'sizes' | 'stored' | 'usage' | 'absent' }
 >
 
 export class IndexSource {
@@ -108,6 +108,8 @@ export class IndexSource {
         this.#onLookup(link, frame)
         break
       case 'inspect':
+        if (frame.hasAllTenants && this.#context.transport.capabilities.supports(link.nodeId, 'absentBytes'))
+          link.send({ type: 'absent', byteCount: this.#context.replica.limits.absentBytes })
         link.send(usageReport(this.#context, frame, this.#awaited))
         break
       case 'close':

@@ -265,6 +265,7 @@ export class SharedIndex implements RetainedSharing {
       case 'found':
       case 'sizes':
       case 'usage':
+      case 'absent':
         return this.#reader?.handle(link, frame) ?? true
       case 'stored': {
         const isValid = this.#handover.onStored(link, frame)

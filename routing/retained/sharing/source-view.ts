@@ -40,6 +40,7 @@ interface Reader {
 
 export class SourceView implements SharedIndexView {
   usage = new UsageTally()
+  absentBytes = 0
   hasTenantUsage = false
   readonly #context: SharingContext
   readonly #reader: Reader

@@ -132,14 +132,17 @@ export class RetainedLimits implements LimitUsage {
     )
   }
 
-  /** True if the topic was just created, and some member may be near a limit. Each one stores a different part of the large payloads. */
+  /** True if the topic may be new, and some member may be near a limit. Each one stores a different part of the large payloads. */
   isNewNearLimit(topic: string): boolean {
-    if (topic !== this.#newestTopic) return false
+    const view = this.#sharing()?.view
+    // A reader may have missed the deletion of its own message, so any topic can be new.
+    if (view === undefined && topic !== this.#newestTopic) return false
     const { retainedMessagesMax, retainedBytesMax } = this.#services.options
     const { count, byteCount } = this.#usage
+    const { absentBytes } = view ?? this
     return (
       retainedMessagesMax - count <= Math.min(SPARE_MESSAGES_MIN, SPARE_SHARE_MIN * retainedMessagesMax) ||
-      retainedBytesMax - byteCount - this.absentBytes <= SPARE_SHARE_MIN * retainedBytesMax
+      retainedBytesMax - byteCount - absentBytes <= SPARE_SHARE_MIN * retainedBytesMax
     )
   }
 

@@ -360,6 +360,7 @@ describe('frames of the retained channel', () => {
       { type: 'rest', bucket: 4095, checksum: 2 ** 32 - 1 },
       { type: 'scan', pass: 1, after: '' },
       { type: 'page', pass: 1, entries },
+      { type: 'absent', byteCount: 2 ** 40 },
       { type: 'clockProbe', sentAtMs: NOW_MS },
       { type: 'clockReply', sentAtMs: 1, systemMs: NOW_MS, confirmed: undefined },
       { type: 'clockReply', sentAtMs: 1, systemMs: 2, confirmed: { wallMs: NOW_MS, ageMs: 3 } },
