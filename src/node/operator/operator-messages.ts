@@ -5,7 +5,7 @@ import type { Publication } from '../../../core/publication.ts'
 import { payloadBytesOf, wholeOf } from '../../../core/retained/retained-entry.ts'
 import type { Timeline } from '../../../core/timeline.ts'
 import { levelsMatch } from '../../../core/topic.ts'
-import type { OwnPublications } from '../../mqtt/own-publications.ts'
+import { brokerMessage, type OwnPublications } from '../../mqtt/own-publications.ts'
 import type { RetainedMessages } from '../../mqtt/retained/retained-messages.ts'
 import { Listings } from './listings.ts'
 import { widenedForWalk } from './topic-sampler.ts'
@@ -51,15 +51,7 @@ export class OperatorMessages implements MessageControl {
   ): Promise<PublishOutcome> {
     const { clock, publications } = this.#context
     if (!this.#context.isServing()) return 'not-serving'
-    const message = {
-      topic,
-      payload,
-      qos,
-      retain,
-      properties: undefined,
-      expiresAtMs: undefined,
-      publisher: '',
-    }
+    const message = { ...brokerMessage(topic, '', qos, retain), payload }
     const outcome = publications
       .publishAndWait(message, { source: isDeletion ? sources.adminDeletion : sources.admin })
       .then(refusal => outcomeOf(refusal, topic))

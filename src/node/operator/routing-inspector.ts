@@ -39,6 +39,7 @@ import type { Timeline } from '../../../core/timeline.ts'
 import { hasWildcard, isSharedFilter, topicFilterFault, topicNameFault } from '../../../core/topic.ts'
 import type { ForwardQueueStatus } from '../../../routing/forward/forwarder-stats.ts'
 import { nodeList } from '../../health/warning-kinds.ts'
+import { brokerMessage } from '../../mqtt/own-publications.ts'
 
 interface InspectedNode {
   readonly nodeId: NodeId
@@ -230,15 +231,7 @@ export class RoutingInspector implements RoutingControl {
       const key = `${remote.group}/${remote.filter}`
       groups.set(key, { ...groups.get(key), remote })
     }
-    const publication: Publication = {
-      topic,
-      qos,
-      publisher,
-      payload: new Uint8Array(0),
-      retain: false,
-      properties: undefined,
-      expiresAtMs: undefined,
-    }
+    const publication = { ...brokerMessage(topic, '', qos, false), publisher }
     return [...groups.values()].map(({ local, remote }) => {
       const prediction = sharedGroups.predict({ local, remote }, publication)
       const members = prediction.members.map(({ isConnected, isLive, ...node }) => ({
