@@ -2,7 +2,7 @@ import { historyOps, type ClientHistoryView } from '../../../src/schemas/admin/h
 import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { UsageError } from '../../errors.ts'
 import { dateTime } from '../../../core/time-text.ts'
-import { printableName, table } from '../../views/table.ts'
+import { itemTable, printableName } from '../../views/table.ts'
 import { printResult } from '../../io.ts'
 import { defineCommand, operandOf } from '../../define-command.ts'
 
@@ -25,22 +25,17 @@ export const historyCommand = defineCommand({
 })
 
 function render({ clientId, events, silent }: ClientHistoryView): string {
-  const rows = events.map(({ atMs, nodeId, event, remote, username, detail }) => [
-    dateTime(atMs),
-    nodeId,
-    event,
-    remote ?? '',
-    printableName(username ?? ''),
-    detail,
-  ])
-  return [
-    ...(rows.length === 0
-      ? [
-          `no history for ${printableName(clientId)}: it has not connected recently, or the client id is misspelled`,
-        ]
-      : table([['UTC', 'NODE', 'EVENT', 'FROM', 'USER', ''], ...rows])),
-    ...(silent.length === 0
-      ? []
-      : ['', `${silent.join(', ')} did not respond, so the history may be incomplete`]),
-  ].join('\n')
+  const rows = itemTable(events, {
+    UTC: ({ atMs }) => dateTime(atMs),
+    NODE: ({ nodeId }) => nodeId,
+    EVENT: ({ event }) => event,
+    FROM: ({ remote }) => remote ?? '',
+    USER: ({ username }) => printableName(username ?? ''),
+    '': ({ detail }) => detail,
+  })
+  const none = `no history for ${printableName(clientId)}: it has not connected recently, or the client id is misspelled`
+  const lines = events.length === 0 ? [none] : rows
+  if (silent.length > 0)
+    lines.push('', `${silent.join(', ')} did not respond, so the history may be incomplete`)
+  return lines.join('\n')
 }

@@ -10,7 +10,7 @@ import { fetchListing, LISTING_OPTIONS, listingNotes } from '../../admin/listing
 import { say, UsageError } from '../../errors.ts'
 import { printResult, setExitCode } from '../../io.ts'
 import { dateTime } from '../../../core/time-text.ts'
-import { printable, printableName, table } from '../../views/table.ts'
+import { itemTable, printable, printableName } from '../../views/table.ts'
 import { pollWithProgress } from '../../waiting.ts'
 import { defineCommand, toggle, type ArgumentsOf } from '../../define-command.ts'
 
@@ -96,12 +96,11 @@ function renderMessage(message: WholeRetainedView): string {
 }
 
 function messageTable(messages: RetainedPageView['messages']): string[] {
-  const rows = messages.map(({ topic, qos, bytes, publishedAtMs, expiresAtMs }) => [
-    printableName(topic),
-    String(qos),
-    String(bytes),
-    publishedAtMs === null ? 'by the broker' : dateTime(publishedAtMs),
-    expiresAtMs === null ? 'never' : dateTime(expiresAtMs),
-  ])
-  return table([['TOPIC', 'QOS', 'BYTES', 'PUBLISHED (UTC)', 'EXPIRES'], ...rows])
+  return itemTable(messages, {
+    TOPIC: ({ topic }) => printableName(topic),
+    QOS: ({ qos }) => qos,
+    BYTES: ({ bytes }) => bytes,
+    'PUBLISHED (UTC)': ({ publishedAtMs: atMs }) => (atMs === null ? 'by the broker' : dateTime(atMs)),
+    EXPIRES: ({ expiresAtMs }) => (expiresAtMs === null ? 'never' : dateTime(expiresAtMs)),
+  })
 }

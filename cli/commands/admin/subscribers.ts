@@ -2,7 +2,7 @@ import { sessionOps, type SubscribersView } from '../../../src/schemas/admin/ses
 import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { fetchListing, LISTING_OPTIONS, listingNotes } from '../../admin/listing.ts'
 import { printResult } from '../../io.ts'
-import { printableName, table } from '../../views/table.ts'
+import { itemTable, printableName } from '../../views/table.ts'
 import { defineCommand, requiredText } from '../../define-command.ts'
 
 export const subscribersCommand = defineCommand({
@@ -19,14 +19,13 @@ export const subscribersCommand = defineCommand({
 })
 
 function render(view: SubscribersView): string {
-  const rows = view.subscribers.map(({ clientId, nodeId = '', filter, qos, connected, denied }) => [
-    printableName(clientId),
-    nodeId,
-    printableName(filter),
-    String(qos),
-    (connected ? 'connected' : 'offline') + (denied ? ', denied by the ACL' : ''),
-  ])
-  const lines =
-    rows.length === 0 ? ['no subscribers'] : table([['CLIENT ID', 'NODE', 'FILTER', 'QOS', 'STATE'], ...rows])
-  return [...lines, ...listingNotes(view)].join('\n')
+  const lines = itemTable(view.subscribers, {
+    'CLIENT ID': ({ clientId }) => printableName(clientId),
+    NODE: ({ nodeId = '' }) => nodeId,
+    FILTER: ({ filter }) => printableName(filter),
+    QOS: ({ qos }) => qos,
+    STATE: ({ connected, denied }) =>
+      (connected ? 'connected' : 'offline') + (denied ? ', denied by the ACL' : ''),
+  })
+  return [...(view.subscribers.length === 0 ? ['no subscribers'] : lines), ...listingNotes(view)].join('\n')
 }
