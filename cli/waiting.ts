@@ -12,7 +12,7 @@ export const STOP_DEADLINE_MS = 20_000
  * Awaits `work`. After two seconds, starts printing `waiting for <what()>` on stderr: every ten seconds while the text
  * is unchanged, and at most every two seconds otherwise.
  */
-export async function withProgress<T>(what: () => string, work: Promise<T>): Promise<T> {
+export function withProgress<T>(what: () => string, work: Promise<T>): Promise<T> {
   const startedAtMs = performance.now()
   let lastText: string | undefined
   let lastPrintedAtMs = 0
@@ -25,11 +25,7 @@ export async function withProgress<T>(what: () => string, work: Promise<T>): Pro
     lastPrintedAtMs = nowMs
     say(`waiting for ${text}`)
   }, CHECK_INTERVAL_MS)
-  try {
-    return await work
-  } finally {
-    clearInterval(timer)
-  }
+  return work.finally(() => clearInterval(timer))
 }
 
 interface Polling {
@@ -62,15 +58,11 @@ export function pollWithProgress(what: () => string, { intervalMs, isDone, poll 
   return withProgress(what, interruptibly(follow))
 }
 
-export async function settledWithin(deadlineMs: number, work: Promise<unknown>): Promise<boolean> {
+export function settledWithin(deadlineMs: number, work: Promise<unknown>): Promise<boolean> {
   const { promise: deadline, resolve } = Promise.withResolvers<boolean>()
   const timer = setTimeout(resolve, deadlineMs, false)
   const settled = Promise.allSettled([work]).then(() => true)
-  try {
-    return await Promise.race([settled, deadline])
-  } finally {
-    clearTimeout(timer)
-  }
+  return Promise.race([settled, deadline]).finally(() => clearTimeout(timer))
 }
 
 /** Awaits a shutdown, reporting progress if it is slow. Returns the exit code: 1 if it fails or misses the deadline, otherwise 0. */

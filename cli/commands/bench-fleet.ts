@@ -19,22 +19,18 @@ export async function benchFleet(
   if ('missing' in found) throw new UsageError(`bench fleet needs ${found.missing}`)
   const results: FleetResult[] = []
   let bar: ProgressBar | undefined
-  try {
-    await runFleet({
-      sessions,
-      nodes,
-      events,
-      signal,
-      onProgress: (event, share) => (bar ??= progressBar(event)).show(share),
-      onResult: result => {
-        bar?.close()
-        bar = undefined
-        results.push(result)
-      },
-    })
-  } finally {
-    bar?.close()
-  }
+  await runFleet({
+    sessions,
+    nodes,
+    events,
+    signal,
+    onProgress: (event, share) => (bar ??= progressBar(event)).show(share),
+    onResult: result => {
+      bar?.close()
+      bar = undefined
+      results.push(result)
+    },
+  }).finally(() => bar?.close())
   const print = json === '-' ? console.error : console.log
   print(`${sessions} offline sessions with ten subscriptions each, on one of ${nodes} nodes\n`)
   print(table([HEADINGS, ...results.map(rowOf)]).join('\n'))

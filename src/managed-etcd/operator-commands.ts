@@ -87,9 +87,7 @@ async function withSurvey<T>(
   use: (survey: Survey, admin: EtcdAdmin) => T | Promise<T>,
 ): Promise<T> {
   const admin = await openEtcdAdmin(config, clock)
-  try {
-    return await use(await takeSurvey(admin, votersOf(config.coordination.etcd)), admin)
-  } finally {
-    admin.close()
-  }
+  return takeSurvey(admin, votersOf(config.coordination.etcd))
+    .then(survey => use(survey, admin))
+    .finally(() => admin.close())
 }

@@ -38,11 +38,7 @@ export async function openWorkersCoordination(dataDir: string, clock: Clock): Pr
   const own = join(dataDir, 'store')
   if (existsSync(own)) {
     const store = await openLevel(own, clock)
-    try {
-      await moveRecords(store, dir, clock)
-    } finally {
-      await store.close()
-    }
+    await moveRecords(store, dir, clock).finally(() => store.close())
   }
   return await openSharedCoordination(dir)
 }

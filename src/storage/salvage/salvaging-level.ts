@@ -104,11 +104,7 @@ export class SalvagingLevel implements StoreFiles {
 
   async #reopen(): Promise<void> {
     await this.#close()
-    try {
-      await this.#salvageFiles()
-    } finally {
-      await this.#open()
-    }
+    await this.#salvageFiles().finally(() => this.#open())
   }
 
   async #salvageFiles(): Promise<void> {
