@@ -139,32 +139,20 @@ async function readEmbeddedSettings(
     kind === 'dev' && coordination === 'embedded'
       ? await openSharedCoordination(join(parent, 'coordination'))
       : await openNodeCoordination(dataDir, store, ports)
-  try {
-    const settings = await readSettings(embedded.coordinationStore, keys)
-    // Unless an operator has switched the mode, `routing.mode` of the new configuration decides it.
-    return settings.filter(([key, value]) => key !== keys.mode || decodeMode(value)?.last !== undefined)
-  } finally {
-    await embedded.close()
-  }
+  const settings = await readSettings(embedded.coordinationStore, keys).finally(() => embedded.close())
+  // Unless an operator has switched the mode, `routing.mode` of the new configuration decides it.
+  return settings.filter(([key, value]) => key !== keys.mode || decodeMode(value)?.last !== undefined)
 }
 
-function assertNoConflicts({
-  conflictingSessions,
-  examples,
-  conflictingQueues,
-  hasConflictingDirectory,
-}: ImportReport): void {
+function assertNoConflicts(plan: ImportReport): void {
+  const { conflictingSessions, examples, conflictingQueues: queues } = plan
   const sessions = [...examples]
   if (conflictingSessions > sessions.length) sessions.push(`${conflictingSessions - sessions.length} more`)
-  const conflicts = [
-    ...(sessions.length === 0 ? [] : [`sessions with the same client ids (${sessions.join(', ')})`]),
-    ...(conflictingQueues.length === 0
-      ? []
-      : [`queues with the same names (${conflictingQueues.join(', ')})`]),
-    ...(hasConflictingDirectory
-      ? ['its own users and roles (move these with grapevine users export and import)']
-      : []),
-  ]
+  const conflicts: string[] = []
+  if (sessions.length > 0) conflicts.push(`sessions with the same client ids (${sessions.join(', ')})`)
+  if (queues.length > 0) conflicts.push(`queues with the same names (${queues.join(', ')})`)
+  if (plan.hasConflictingDirectory)
+    conflicts.push('its own users and roles (move these with grapevine users export and import)')
   if (conflicts.length === 0) return
   throw clusterConflict(
     `the cluster already has ${conflicts.join(' and ')}; nothing was changed; remove them from the cluster, or pass --discard-conflicts to keep them and discard this node's`,
