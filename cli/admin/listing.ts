@@ -7,8 +7,8 @@ import { wholeNumber } from './admin-options.ts'
 import type { ListingPage } from '../../src/schemas/admin/common-schemas.ts'
 import type { Operation } from '../../src/schemas/admin/operation.ts'
 
-const LIMIT_MAX = 1_000_000
-const PAGE_MAX = 1000
+export const LIMIT_MAX = 1_000_000
+export const PAGE_MAX = 1000
 
 export const LISTING_OPTIONS = {
   limit: { ...TEXT, describe: 'number of rows after which the listing stops; 100 by default' },

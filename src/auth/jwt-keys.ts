@@ -79,7 +79,8 @@ async function readPublicKey(setting: string, path: string): Promise<TokenVerifi
 }
 
 async function readKeySet(setting: string, path: string): Promise<TokenVerifier> {
-  const keys = await readKeyFile(setting, path, contents => keySetOf(JSON.parse(decodeText(contents))))
+  const parse = (contents: Buffer) => createLocalJWKSet(JSON.parse(decodeText(contents)) as JSONWebKeySet)
+  const keys = await readKeyFile(setting, path, parse)
   return (token, options) => verifyBySet(token, keys, options)
 }
 
@@ -97,10 +98,6 @@ function unusable(setting: string, path: string, reason: string, cause?: unknown
     `cannot use ${path} to verify tokens: ${reason}; correct ${setting} or the file`,
     { cause },
   )
-}
-
-function keySetOf(json: unknown): JWTVerifyGetKey {
-  return createLocalJWKSet(json as JSONWebKeySet) // validates the structure
 }
 
 async function verifyBySet(
@@ -188,7 +185,7 @@ class KeySetEndpoint {
     try {
       const { status, json } = await this.#caller.fetchJson()
       if (status !== 200) throw new Error(`answered HTTP ${status}`)
-      this.#cache.keys = keySetOf(json)
+      this.#cache.keys = createLocalJWKSet(json as JSONWebKeySet) // validates the structure
     } catch (error) {
       this.#fault =
         error instanceof errors.JWKSInvalid ? 'answered JSON that is not a key set' : errorMessage(error)

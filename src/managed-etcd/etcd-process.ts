@@ -104,7 +104,7 @@ export class EtcdProcess {
   }
 
   #log(line: string): void {
-    const { level, msg, error } = parseLogLine(line)
+    const { level, msg, error } = (tryParseJson(line) ?? {}) as Partial<Record<string, string>>
     const text = [msg ?? line, error].filter(part => part !== undefined).join(': ')
     this.#lastLine = text
     if (level === 'fatal' || level === 'panic' || line.startsWith('panic:')) this.#fatalLine ??= text
@@ -116,8 +116,4 @@ export class EtcdProcess {
     this.#logged.add(msg)
     this.#logger.info('output of the etcd member', { event: 'etcd.output', etcdLevel: level, text })
   }
-}
-
-function parseLogLine(line: string): { level?: string; msg?: string; error?: string } {
-  return { ...(tryParseJson(line) as object | undefined) }
 }

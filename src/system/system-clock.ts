@@ -136,7 +136,6 @@ function tickOf(task: PeriodicTask): number {
 }
 
 function startInterval(intervalMs: number, task: () => void): Timer {
-  const handle = setInterval(task, intervalMs)
-  handle.unref()
+  const handle = setInterval(task, intervalMs).unref()
   return { cancel: () => clearInterval(handle) }
 }

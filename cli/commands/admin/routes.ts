@@ -1,5 +1,6 @@
 import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-options.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
+import { LIMIT_MAX, PAGE_MAX } from '../../admin/listing.ts'
 import { routingOps, type RoutesView } from '../../../src/schemas/admin/routing.ts'
 import { GrapevineError } from '../../../core/errors.ts'
 import { UsageError } from '../../errors.ts'
@@ -9,9 +10,6 @@ import { defineCommand, operandOf, TEXT, type ArgumentsOf } from '../../define-c
 import { printResult } from '../../io.ts'
 
 type RoutesArguments = ArgumentsOf<typeof routesCommand>
-
-const LIMIT_MAX = 1_000_000
-const PAGE_MAX = 1000
 
 export const routesCommand = defineCommand({
   command: 'routes [filter]',

@@ -8,8 +8,7 @@ import type { NodeConfig } from '../../config/schema.ts'
 import { connectorSchema } from '../../connectors/types/connector-types.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import type { QueueDeclaration } from '../../../core/ports/queues.ts'
-
-type Fields = Readonly<Record<string, unknown>>
+import type { Fields } from '../../../core/json-value.ts'
 
 interface Declarations {
   get(name: string): QueueDeclaration | undefined
