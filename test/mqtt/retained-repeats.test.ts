@@ -509,6 +509,40 @@ describe('A subscriber’s last retained write', () => {
         assert.deepEqual(await received(), ['stored', '', 'stored'])
       })
 
+      describe('because its stamp was too far ahead', () => {
+        async function forwardAhead(entry: RetainedEntry): Promise<void> {
+          const ahead = { ...entry, stamp: { ...entry.stamp, time: entry.stamp.time + timeOfWallMs(60_000) } }
+          assert.equal(harness.broker.retained.applyForwarded(ahead), false)
+          forward(ahead)
+          await received()
+          await harness.clock.advance(1000)
+        }
+
+        for (const qos of [0, 1] as const)
+          for (const text of ['early', ''])
+            it(`is not repeated when "${text}" at QoS ${qos} is stored with a corrected stamp`, async () => {
+              await write('first', 0)
+              const [entry] = entriesOf(qos, text)
+              await forwardAhead(entry!)
+              await storeThroughAntiEntropy(entry!)
+              assert.deepEqual(await received(), ['first', text])
+            })
+
+        it('is another write of the same publisher that is stored instead', async () => {
+          const [early, other] = entriesOf(1, 'early', 'other')
+          await forwardAhead(early!)
+          await storeThroughAntiEntropy(other!)
+          assert.deepEqual(await received(), ['early', 'other'])
+        })
+
+        it('is a write with the same payload and other properties that is stored instead', async () => {
+          const [early, other] = entriesOf(1, 'same', 'same')
+          await forwardAhead(early!)
+          await storeThroughAntiEntropy({ ...other!, properties: Uint8Array.of(0x01, 1) })
+          assert.deepEqual(await received(), ['same', 'same'])
+        })
+      })
+
       /** Sends the writes from the reader's queue, in the form that they have after a migration. */
       async function sendFromRestoredQueue(...entries: RetainedEntry[]): Promise<void> {
         reader.vanish()

@@ -4,6 +4,7 @@
  * Invariant: a write that is stored but whose forward may still arrive is not repeated, because it would overtake messages that are in order.
  * That does not apply to a session that has had the write.
  */
+import { hash } from 'node:crypto'
 import { evictOldest } from '../../../core/collections/evict-oldest.ts'
 import { timeOfWallMs, wallMsOf } from '../../../core/hybrid-clock.ts'
 import { subscriptionsIn } from '../../../core/merged-match.ts'
@@ -13,7 +14,7 @@ import type { LocalMatch } from '../../../core/ports/routing.ts'
 import type { Publication, RetainedStamp } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { isQueuedRepeat, queuedStampOf, repeatOf } from '../../../core/retained/queued-stamp.ts'
-import { compareStamps, isTombstone } from '../../../core/retained/retained-entry.ts'
+import { compareStamps, isAbsent, isTombstone } from '../../../core/retained/retained-entry.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { QueuedMessage } from '../session/delivery-queue.ts'
 import type { IdentifiedCopy } from '../session/session-client.ts'
@@ -46,6 +47,8 @@ interface UnstoredWrite {
   /** A repeat does not show that the other sessions have had the write. */
   readonly isRepeat: true | undefined
   readonly deliveredAtMs: number
+  /** Set if the stamp was too far ahead. The write may return with a corrected stamp, so only its content identifies it. */
+  readonly digest: string | undefined
 }
 
 export class RetainedRepeats implements RepeatPort {
@@ -229,7 +232,8 @@ export class RetainedRepeats implements RepeatPort {
     // The forward of a QoS 0 write is lost with its link. Any forward may have come before an older one that was not stored either.
     const last = this.#unstored.get(topic)
     const mayBeLost = (isNewQos0 || mayHaveReturned) && (last === undefined || last.isRepeat === true)
-    const mayBeMissed = mayBeLost || (last !== undefined && compareStamps(last.stamp, stamp) !== 0)
+    const isRestamped = last?.digest !== undefined && !isAbsent(write) && last.digest === digestOf(write)
+    const mayBeMissed = mayBeLost || (!isRestamped && compareStamps(last?.stamp ?? stamp, stamp) !== 0)
     const missedAtMs = last?.deliveredAtMs ?? (mayHaveReturned ? Infinity : publishedAtMs)
     const early = this.#sentEarly.get(match.subscriber)
     const isOwed = compareStamps(early?.get(topic) ?? stamp, stamp) === 0 && early?.delete(topic) === true
@@ -273,7 +277,9 @@ export class RetainedRepeats implements RepeatPort {
   #noteIfUnstored(write: RetainedEntry): void {
     const { topic, stamp, isRepeat } = write
     if (this.#stored.lacks(write)) {
-      this.#unstored.set(topic, { stamp, isRepeat, deliveredAtMs: this.#services.clock.now() })
+      let digest = this.#unstored.get(topic)?.stamp === stamp ? this.#unstored.get(topic)?.digest : undefined
+      if (this.#retained.hybridClock.isAhead(stamp.time)) digest ??= digestOf(write)
+      this.#unstored.set(topic, { stamp, isRepeat, digest, deliveredAtMs: this.#services.clock.now() })
       evictOldest(this.#unstored, UNSTORED_TOPICS_MAX)
     } else if (this.#unstored.size > 0) this.#unstored.delete(topic)
   }
@@ -405,4 +411,8 @@ function wasSubscribedAt(match: LocalMatch, atMs: number): boolean {
   return subscriptionsIn(match).some(
     ({ routedFromMs }) => (routedFromMs ?? session.subscriptions.addedAtMs) < atMs,
   )
+}
+
+function digestOf({ stamp, payload, properties }: RetainedEntry): string {
+  return `${stamp.origin} ${hash('sha256', payload)} ${hash('sha256', properties ?? '')}`
 }
