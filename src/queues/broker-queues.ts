@@ -271,6 +271,8 @@ export class BrokerQueues implements QueueControl, Feature {
     this.partitionConnections.stop()
     this.#owned?.stop()
     this.#resizer?.stop()
+    // A pending admin request must not restart the resizer's timer.
+    this.#resizer = undefined
     this.#checkTimer?.cancel()
   }
 

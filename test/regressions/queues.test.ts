@@ -66,4 +66,28 @@ describe('A durable queue', () => {
     assert.equal(publisher.outstanding, 0)
     assert.deepEqual(world.receivedBy('consumer').sort(), sent.sort())
   })
+
+  it('keeps its order if an admin request completes on its owner while that node is stopping', async () => {
+    const world = await ClusterWorld.start(1)
+    const { queues } = brokerOf(world.node('node-0')).features
+    await resultOf(world, queues.declare({ ...defaults, name: 'jobs', ordered: true }))
+    await world.clock.advance(1000)
+    await migratePartitions(world, 'node-0')
+    const answer = () => ({ reasonCode: 0, delayMs: 60_000 })
+    await world.subscribe('consumer', 'node-1', '$queue/jobs', { answer })
+    const publisher = await world.connect('p', 'node-1')
+    publisher.publish('$queue/jobs/key', 1)
+    await advanceUntil(world, () => world.receivedBy('consumer').length === 1)
+
+    // A node stops its queues first, and remains a member while it waits for its wills and for the coordination store.
+    const request = queues.declare({ ...defaults, name: 'other' })
+    queues.stop()
+    await resultOf(world, request)
+    await world.subscribe('late', 'node-2', '$queue/jobs')
+    publisher.publish('$queue/jobs/key', 1)
+    await world.clock.advance(3000)
+
+    assert.deepEqual(world.receivedBy('late'), [])
+    assert.deepEqual(queues.here(), [])
+  })
 })

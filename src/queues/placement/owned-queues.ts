@@ -86,6 +86,7 @@ export class OwnedQueues {
   readonly #hasher = new TopicHasher('queues')
   readonly #orphans: OrphanedPartitions
   #timer: Timer | undefined
+  #isStopped = false
 
   constructor(ports: OwnedQueuesPorts) {
     this.#ports = ports
@@ -101,7 +102,12 @@ export class OwnedQueues {
     this.reconcile()
   }
 
+  /**
+   * Closes the partitions permanently, although a pending claim, migration or admin request may still call `reconcile`. Their messages stay
+   * in flight, so a new dispatcher would skip them and deliver later messages of the same keys.
+   */
   stop(): void {
+    this.#isStopped = true
     this.#timer?.cancel()
     for (const { dispatcher } of this.#open.values()) dispatcher.close()
     this.#open.clear()
@@ -139,6 +145,7 @@ export class OwnedQueues {
   /** Reconciles the open partitions with the declarations, members and sessions. */
   reconcile(): void {
     const { queues, sessions, services } = this.#ports
+    if (this.#isStopped) return
     if (!queues.isKnown || !sessions.isServing || !services.ownership.mayAcknowledge()) return
     for (const name of queues.parts.keys()) this.#known.add(name)
     for (const name of this.#known) {
