@@ -31,26 +31,50 @@ for (const retained of [{ retainedBytesMax: 1 }, { retainedMessagesMax: 1 }])
       await world.clock.advance(10_000)
     }
 
-    // node-0 has only `own`, and the other nodes have only `status`.
-    beforeEach(async () => {
+    /** Afterwards node-0 has only `own`, and the other nodes have only `status`. */
+    async function startAlone(): Promise<void> {
       world = await ClusterWorld.start(1, { retained })
       await crash('node-0')
       await retain('online', 'node-1', 'status')
       await crash('node-1', 'node-2')
       await start('node-0')
       await retain('filler', 'node-0', 'own')
-    })
+    }
 
-    it('retains a small update of a topic that was created while it was down', async () => {
+    async function assertUpdateIsRetained(): Promise<void> {
       await retain('offline', 'node-0', 'status')
       await start('node-1', 'node-2')
       for (const { nodeId } of world.nodes) {
         await world.subscribe(`reader-${nodeId}`, nodeId, 'status')
         assert.deepEqual(world.receivedBy(`reader-${nodeId}`), [payloadOf('offline', 1)])
       }
+    }
+
+    it('retains a small update of a topic that was created while it was down', async () => {
+      await startAlone()
+      await assertUpdateIsRetained()
+    })
+
+    it('retains such an update after it has promoted the replica of another node', async () => {
+      world = await ClusterWorld.start(2, { retained })
+      await world.clock.advance(20_000)
+      // node-0 goes down first, but too briefly for its replica of node-2 to lose its in-sync status.
+      world.node('node-0').shouldRestart = false
+      world.node('node-0').crash('test')
+      const client = await world.connect('online', 'node-1', { cleanStart: true, expirySeconds: 0 })
+      assert.equal(client.publish('status', 1, { retain: true }), true)
+      await world.clock.advance(200)
+      client.disconnect()
+      await crash('node-1', 'node-2')
+      await start('node-0')
+      await advanceUntil(world, () => brokerOf(world.node('node-0')).coordinator.absentNodes.length === 1)
+      await world.clock.advance(5000)
+      await retain('filler', 'node-0', 'own')
+      await assertUpdateIsRetained()
     })
 
     it('applies the limit again once it has met another node, even if that node fails', async () => {
+      await startAlone()
       await start('node-1')
       await crash('node-1')
       await retain('late', 'node-0', 'new')

@@ -25,10 +25,7 @@ export function assembleRetained(
   const late = { index: localIndex, clock, retained: mqtt.retained, repeats: mqtt.repeats }
   mqtt.retained.limits.mayLackTopics = trackStartAlone(coordinator, options.nodeId)
   mqtt.retained.isAlone = () =>
-    options.coordination.store !== 'embedded' &&
-    onOtherMachines(coordinator.members, options.nodeId).every(
-      ({ state, standIn }) => state === 'joining' || standIn !== undefined,
-    )
+    options.coordination.store !== 'embedded' && !hasServingPeer(coordinator, options.nodeId)
   return new RetainedReplication(
     {
       clock,
@@ -59,6 +56,13 @@ export function assembleRetained(
   )
 }
 
+/** True if a member on another machine serves. A promoted replica does not count, because it has no retained index. */
+function hasServingPeer({ members }: Coordinator, nodeId: NodeId): boolean {
+  return onOtherMachines(members, nodeId).some(
+    ({ state, standIn }) => state !== 'joining' && standIn === undefined,
+  )
+}
+
 /**
  * Returns a predicate that is true while the cluster has other nodes, and none has served since this process started. A member compares
  * its retained messages with a peer's before it serves (PROTOCOL 10.9).
@@ -67,7 +71,7 @@ function trackStartAlone(coordinator: Coordinator, nodeId: NodeId): () => boolea
   const remoteMembers = () => onOtherMachines(coordinator.members, nodeId)
   let hasMetPeer = false
   const isAlone = (): boolean => {
-    hasMetPeer ||= remoteMembers().some(({ state }) => state !== 'joining')
+    hasMetPeer ||= hasServingPeer(coordinator, nodeId)
     return !hasMetPeer && (coordinator.absentNodes.length > 0 || remoteMembers().length > 0)
   }
   coordinator.addListener({ onMembersChanged: () => void isAlone() })
