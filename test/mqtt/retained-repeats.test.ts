@@ -594,6 +594,19 @@ describe('A subscriber’s last retained write', () => {
             assert.deepEqual(await received(), [newer])
           })
 
+        for (const topic of ['status', 'other'])
+          it(`is not repeated if an earlier tail has sent a write to "${topic}" almost a minute ago`, async () => {
+            await sendFromTail({ ...entriesOf(1, 'earlier')[0]!, topic })
+            await harness.clock.advance(59_000)
+            const [older] = entriesOf(0, 'older')
+            const [stored] = entriesOf(1, 'newer')
+            await sendFromTail(stored!)
+            await harness.clock.advance(2000)
+            await storeThroughAntiEntropy(older!)
+            await storeThroughAntiEntropy(stored!)
+            assert.deepEqual(await received(), ['earlier', 'newer'])
+          })
+
         it('is a newer QoS 0 write whose forward was lost', async () => {
           await sendFromTail(entriesOf(1, 'older')[0]!)
           await storeThroughAntiEntropy(entriesOf(0, 'stored')[0]!)

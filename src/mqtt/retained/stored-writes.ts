@@ -1,4 +1,4 @@
-import type { Clock } from '../../../core/ports/clock.ts'
+import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { Publication } from '../../../core/publication.ts'
 import {
@@ -31,7 +31,7 @@ export class StoredWrites {
   /** Writes that this member has not stored: recent ones from migrations, deletions that are too old to store, and those of `noteFound`. */
   readonly #ahead = new Map<
     string,
-    { readonly write: RetainedEntry; readonly sentBy: Set<Recipient> | undefined }
+    { readonly write: RetainedEntry; readonly sentBy: Set<Recipient> | undefined; readonly expiry: Timer }
   >()
 
   constructor(retained: RetainedMessages, timeline: Pick<Timeline, 'now'>, clock: Clock) {
@@ -60,8 +60,10 @@ export class StoredWrites {
   }
 
   #keep(write: RetainedEntry, sentBy: Set<Recipient> | undefined): void {
-    if (this.#ahead.size === 0) this.#clock.schedule(KEEP_MS, () => this.#ahead.clear())
-    this.#ahead.set(write.topic, { write, sentBy })
+    const { topic } = write
+    this.#ahead.get(topic)?.expiry.cancel()
+    const expiry = this.#clock.schedule(KEEP_MS, () => this.#ahead.delete(topic))
+    this.#ahead.set(topic, { write, sentBy, expiry })
   }
 
   /** True for a write that only other sessions have brought along. This one may still get its forward. */
