@@ -4,9 +4,9 @@
  * Invariant: a write that is stored but whose forward may still arrive is not repeated, because it would overtake messages that are in order.
  * That does not apply to a session that has had the write.
  */
-import { hash } from 'node:crypto'
 import { evictOldest } from '../../../core/collections/evict-oldest.ts'
 import { timeOfWallMs, wallMsOf } from '../../../core/hybrid-clock.ts'
+import { hashText } from '../../../core/interest-hash.ts'
 import { subscriptionsIn } from '../../../core/merged-match.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { RetainedEntry, TopicSet } from '../../../core/ports/retained.ts'
@@ -414,5 +414,6 @@ function wasSubscribedAt(match: LocalMatch, atMs: number): boolean {
 }
 
 function digestOf({ stamp, payload, properties }: RetainedEntry): string {
-  return `${stamp.origin} ${hash('sha256', payload)} ${hash('sha256', properties ?? '')}`
+  const hashOf = (bytes: Uint8Array = new Uint8Array()) => hashText(Buffer.from(bytes).toString('latin1'))
+  return `${stamp.origin} ${payload.length} ${hashOf(payload)} ${hashOf(properties)}`
 }
