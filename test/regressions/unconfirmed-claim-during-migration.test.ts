@@ -59,7 +59,7 @@ describe('A frozen session whose owner missed the result of claiming it again', 
     await assertResumesOn(c)
   })
 
-  it('is not discarded by a restarted owner, which no longer knows what its claim replaced', async () => {
+  it('is not discarded by a restarted owner that has not adopted the claim’s token', async () => {
     await cluster.kill(a)
     a = await cluster.restart(a)
     await cluster.advance(10_000)
