@@ -9,6 +9,7 @@ import type { SharedStrategy } from '../../routing/index/shared-tickets.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { CompileRules } from '../../core/ports/rules.ts'
 import type { ConnectorAdapters } from '../../core/ports/connectors.ts'
+import type { NodeEvents } from '../../core/ports/operator/node-events.ts'
 import type { QueueOptions } from '../../core/ports/queues.ts'
 import type { SubscriptionMode } from '../../core/ports/subscription-mode.ts'
 import type { Random } from '../../core/ports/random.ts'
@@ -124,6 +125,8 @@ export abstract class Environment {
   connectors: ConnectorAdapters | undefined
   /** Makes the brokers that start after this is set apply rules. */
   compileRules: CompileRules | undefined
+  /** Receives the events of the brokers that start after this is set. */
+  nodeEvents: NodeEvents | undefined
   /** The machines with `node.dedicatedIndexWorker`. A change applies to the brokers that start after it. */
   readonly dedicatedMachines = new Set<NodeId>()
   readonly mode: SubscriptionMode

@@ -130,6 +130,7 @@ export class SimBroker {
         requests: world.requests.member(transport),
         connectors: standIn === undefined ? world.connectors : undefined,
         compileRules: world.compileRules,
+        events: standIn === undefined ? world.nodeEvents : undefined,
         coordinationStore: guard,
         storeRefusal: guard.refusal,
         portMetrics: [],

@@ -345,7 +345,8 @@ export class BrokerNode implements NodeStatusSource {
           `${counted(lost.length, 'session was', 'sessions were')} taken over during the suspension`,
         )
         this.mqtt.sessions.setSuspended(false)
-        this.parts.nodeEvents.resumed(hasReregistered)
+        // A stopping node ignores member changes, so it could report a node as left that has returned since.
+        if (this.#phase !== 'stopping') this.parts.nodeEvents.resumed(hasReregistered)
         this.#serveWhenSynchronized()
       },
       onFailed: error => this.#fail(error),

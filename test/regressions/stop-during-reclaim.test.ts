@@ -36,3 +36,38 @@ describe('A node that stops before it has reclaimed its sessions in a replaced s
     assert.equal(world.node('node-0').isRunning, false)
   })
 })
+
+describe('A stopping node that resumes while it waits for a publish hook', () => {
+  it('does not report nodes that have rejoined as left, or itself as joined', async () => {
+    const events: string[] = []
+    const world = await ClusterWorld.start(1, {}, prepared => {
+      prepared.nodeEvents = {
+        record: () => undefined,
+        nodeChanged: (event, nodeId) => void events.push(`${event} ${nodeId}`),
+      }
+    })
+    await world.connect('device', 'node-0', { willDelaySeconds: 0, expirySeconds: 0 })
+    const broker = brokerOf(world.node('node-0'))
+    const { coordinator } = broker
+    world.conditions.block('node-1', STORE)
+    world.replaceStore('empty')
+    await advanceUntil(world, () => !coordinator.mayAcknowledge() && coordinator.members.length === 1, 0.1)
+    world.conditions.block('node-0', STORE)
+    world.conditions.unblock('node-1', STORE)
+    const { promise: willsSettled } = Promise.withResolvers()
+    broker.mqtt.ingress.hook = {
+      metrics: [],
+      matches: () => false,
+      call: () => assert.fail(),
+      whenWillsSettled: () => willsSettled,
+    }
+    void broker.stop()
+    await world.clock.advance(500)
+    assert.ok(events.lastIndexOf('node.joined node-1') > events.indexOf('node.joined node-1'))
+
+    events.length = 0
+    world.conditions.unblock('node-0', STORE)
+    await advanceUntil(world, () => coordinator.mayAcknowledge())
+    assert.deepEqual(events, [])
+  })
+})
