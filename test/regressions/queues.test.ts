@@ -90,4 +90,21 @@ describe('A durable queue', () => {
     assert.deepEqual(world.receivedBy('late'), [])
     assert.deepEqual(queues.here(), [])
   })
+
+  it('starts no deliveries to a consumer that subscribes after its stopping owner has closed it', async () => {
+    const world = await ClusterWorld.start(1)
+    const { queues } = brokerOf(world.node('node-0')).features
+    await resultOf(world, queues.declare({ ...defaults, name: 'jobs' }))
+    await world.clock.advance(1000)
+    await migratePartitions(world, 'node-0')
+    const publisher = await world.connect('p', 'node-1')
+    publisher.publish('$queue/jobs/key', 1)
+    await advanceUntil(world, () => queues.here()[0]?.messages === 1)
+
+    queues.stop()
+    await world.subscribe('late', 'node-2', '$queue/jobs')
+    await world.clock.advance(1000)
+
+    assert.deepEqual(world.receivedBy('late'), [])
+  })
 })

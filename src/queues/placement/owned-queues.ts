@@ -109,8 +109,7 @@ export class OwnedQueues {
   stop(): void {
     this.#isStopped = true
     this.#timer?.cancel()
-    for (const { dispatcher } of this.#open.values()) dispatcher.close()
-    this.#open.clear()
+    for (const name of this.#open.keys()) this.#close(name)
     this.#orphans.stop()
   }
 
