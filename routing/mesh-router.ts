@@ -304,7 +304,9 @@ export class MeshRouter implements PublishRouter {
     if (begun !== undefined && this.#mayStillHave(begun, topic))
       return this.#forwardToGroup(begun.nodeId, again, target, acceptance, 0)
     const group = this.#matched(topic, target)
-    const chosen = this.#shared.choosePlanned(group, again, to) ?? this.#unknownBut(this.self)
+    const fallback = this.#shared.choosePlanned(group, again, to) ?? this.#unknownBut(this.self)
+    const asked = again.qos > 0 ? this.#shared.askNext(this.#remote.unknownNodes, fallback) : undefined
+    const chosen = asked ?? fallback
     if (chosen === undefined) {
       this.#shared.stats.nobody++
       return

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { SEGMENT_BITS } from '../../core/interest-hash.ts'
 import { limits } from '../../core/limits.ts'
 import type { QoS } from '../../core/qos.ts'
+import { CountingAcceptance } from '../../core/counting-acceptance.ts'
 import { HashedRemoteIndex } from '../../routing/index/remote-index.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { InterestWorld } from '../gossip/interest-harness.ts'
@@ -207,6 +208,20 @@ describe('A shared subscription whose only available member is new, on a node wi
         await cluster.link(former)
         await cluster.publish(qos)
         cluster.assertDeliveredOnce()
+      })
+
+      it(`gets each orphaned QoS ${qos} message while the last known member's node ${former} is offline`, async () => {
+        const cluster = await start(former)
+        await cluster.link(former)
+        const { router } = cluster.node('a')
+        for (const payload of PAYLOADS)
+          router.reassignShared(
+            publication(payload, qos),
+            { group: 'g', filter: 't' },
+            new CountingAcceptance(),
+          )
+        await cluster.clock.advance(2000)
+        assert.deepEqual(cluster.delivered, PAYLOADS)
       })
 
       for (const full of ['b', 'c'])
