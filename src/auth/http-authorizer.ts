@@ -1,7 +1,6 @@
 /** Authorization of publishes and subscriptions by an HTTP service that was written for EMQX or mosquitto-go-auth. */
 import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import { addressOf } from '../../core/address-of.ts'
-import type { Logger } from '../../core/ports/logger.ts'
 import type {
   AuthorizationAnswer,
   RequestingClient,
@@ -36,45 +35,29 @@ export async function loadHttpAuthorizer(
   if (url === undefined) return undefined
   const ca = await readCaFile(caFile)
   const service = new HttpService({ purpose: 'authorization', url, timeoutMs, format, ca }, ports)
-  return new HttpAuthorizer(service, { method, url, headers, body }, cacheMs, ports.logger)
-}
+  const template = { method, url, headers, body }
+  const sendsUsername = JSON.stringify(template).includes('${username}')
+  let hasReportedIgnore = false
+  return { cacheMs, authorize: format === 'emqx' ? askEmqx : askGoAuth }
 
-class HttpAuthorizer implements TopicAuthorizer {
-  readonly cacheMs: number
-  readonly #service: HttpService
-  readonly #template: RequestTemplate
-  readonly #sendsUsername: boolean
-  readonly #logger: Logger
-  #hasReportedIgnore = false
-
-  constructor(service: HttpService, template: RequestTemplate, cacheMs: number, logger: Logger) {
-    this.cacheMs = cacheMs
-    this.#logger = logger
-    this.#service = service
-    this.#template = template
-    this.#sendsUsername = JSON.stringify(template).includes('${username}')
-  }
-
-  async authorize(client: RequestingClient, request: TopicRequest): Promise<AuthorizationAnswer> {
-    if (this.#service.format === 'emqx') return await this.#askEmqx(client, request)
+  async function askGoAuth(client: RequestingClient, request: TopicRequest): Promise<AuthorizationAnswer> {
     const { action, topic, group } = request
-    if (action === 'publish') return await this.#ask(client, request, { acc: ACC.write })
+    if (action === 'publish') return await ask(client, request, { acc: ACC.write })
     // Mosquitto asks about the filter as the client wrote it, and then about reading each message. One request stands for all messages.
     const fullFilter = group === undefined ? topic : `$share/${group}/${topic}`
-    const decision = await this.#ask(client, { ...request, topic: fullFilter }, { acc: ACC.subscribe })
-    return decision === true ? await this.#ask(client, request, { acc: ACC.read }) : decision
+    const decision = await ask(client, { ...request, topic: fullFilter }, { acc: ACC.subscribe })
+    return decision === true ? await ask(client, request, { acc: ACC.read }) : decision
   }
 
   /** EMQX sends an anonymous client's claimed user name. Here that name can cause a denial, but gains no right. */
-  async #askEmqx(client: RequestingClient, request: TopicRequest): Promise<AuthorizationAnswer> {
-    const decision = await this.#ask(client, request)
+  async function askEmqx(client: RequestingClient, request: TopicRequest): Promise<AuthorizationAnswer> {
+    const decision = await ask(client, request)
     const { username, claimedUsername } = client
-    if (decision !== true || username !== undefined || !claimedUsername || !this.#sendsUsername)
-      return decision
-    return await this.#ask(client, request, undefined, claimedUsername)
+    if (decision !== true || username !== undefined || !claimedUsername || !sendsUsername) return decision
+    return await ask(client, request, undefined, claimedUsername)
   }
 
-  async #ask(
+  async function ask(
     client: RequestingClient,
     { action, topic, qos, retain }: TopicRequest,
     extraFields?: { readonly acc: number },
@@ -90,18 +73,18 @@ class HttpAuthorizer implements TopicAuthorizer {
       qos: String(qos),
       retain: String(retain),
     }
-    const request = fillRequest(this.#template, values, extraFields)
+    const request = fillRequest(template, values, extraFields)
     if (typeof request === 'string') return false
-    const decision = await this.#service.ask(request, client)
+    const decision = await service.ask(request, client)
     if (decision.result === 'failed') return decision
-    if (decision.fields?.['result'] === 'ignore') this.#reportIgnore()
+    if (decision.fields?.['result'] === 'ignore') reportIgnore()
     return decision.result === 'allow'
   }
 
-  #reportIgnore(): void {
-    if (this.#hasReportedIgnore) return
-    this.#hasReportedIgnore = true
-    this.#logger.warn(
+  function reportIgnore(): void {
+    if (hasReportedIgnore) return
+    hasReportedIgnore = true
+    ports.logger.warn(
       "the authorization service answered ignore, which denies the operation, as with EMQX's no_match = deny; make it answer allow for operations that it does not restrict",
       { event: 'auth.ignore-denied' },
     )

@@ -6,86 +6,67 @@ import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import { addressOf } from '../../core/address-of.ts'
 import { errorMessage } from '../../core/errors.ts'
 import type { AccessClient, CredentialSource, Credentials, Verdict } from '../../core/ports/access-policy.ts'
-import type { Clock } from '../../core/ports/clock.ts'
 import { grantOf, overrideCheck } from './client-grant.ts'
 import { readCaFile } from './http-caller.ts'
 import { fillRequest, type RequestTemplate } from './http-request-template.ts'
 import { HttpService, type ServiceSettings } from './http-service.ts'
 import { busy, denied, UNKNOWN } from './verdicts.ts'
 
-interface HttpOptions extends RequestTemplate {
+interface HttpSettings extends ServiceSettings, Omit<RequestTemplate, 'url'> {
+  readonly url?: string | undefined
   /** The action if the request fails or is skipped, the status is 3xx, 429 or 5xx, or a 200 response has no valid `result`. */
   readonly onFailure: 'deny' | 'ignore' | 'allow'
 }
-
-type HttpSettings = ServiceSettings & Omit<HttpOptions, 'url'> & { readonly url?: string | undefined }
 
 /** Returns undefined if no service is configured. Rejects with AUTH_FILE_INVALID. */
 export async function loadHttpCredentials(
   { http, caFile }: { readonly http: HttpSettings; readonly caFile?: string | undefined },
   ports: ClockAndLogger,
 ): Promise<CredentialSource | undefined> {
-  const { url, timeoutMs, format } = http
+  const { url, timeoutMs, format, onFailure } = http
   if (url === undefined) return undefined
   const ca = await readCaFile(caFile)
   const service = new HttpService({ purpose: 'authentication', url, timeoutMs, format, ca }, ports)
-  return new HttpCredentials({ ...http, url }, service, ports)
-}
+  const template = { ...http, url }
+  const checkOverride = overrideCheck(ports.logger)
+  return { check: (credentials, done, isLast = false) => void authenticate(credentials, isLast).then(done) }
 
-class HttpCredentials implements CredentialSource {
-  readonly #options: HttpOptions
-  readonly #service: HttpService
-  readonly #clock: Clock
-  readonly #checkOverride: ReturnType<typeof overrideCheck>
-
-  constructor(options: HttpOptions, service: HttpService, { clock, logger }: ClockAndLogger) {
-    this.#options = options
-    this.#service = service
-    this.#clock = clock
-    this.#checkOverride = overrideCheck(logger)
-  }
-
-  check(credentials: Credentials, done: (verdict: Verdict) => void, isLast = false): void {
-    void this.#authenticate(credentials, isLast).then(done)
-  }
-
-  async #authenticate(credentials: Credentials, isLast: boolean): Promise<Verdict> {
+  async function authenticate(credentials: Credentials, isLast: boolean): Promise<Verdict> {
     const { clientId, username, password, remote } = credentials
-    const isGoAuth = this.#service.format !== 'emqx'
+    const isGoAuth = format !== 'emqx'
     // mosquitto-go-auth never sends such a login, so its services need not refuse one.
     if (isGoAuth && (username === undefined || password === undefined)) return UNKNOWN
-    const request = fillRequest(this.#options, {
+    const request = fillRequest(template, {
       clientid: clientId,
       username,
       password: password && Buffer.from(password).toString(),
       peerhost: addressOf(remote),
     })
     if (typeof request === 'string') return denied(request)
-    const decision = await this.#service.ask(request, credentials)
-    if (decision.result === 'failed') return this.#failed(username, decision.fault)
-    if (decision.result === 'allow') return this.#allowed({ clientId, username }, decision.fields)
+    const decision = await service.ask(request, credentials)
+    if (decision.result === 'failed') return failed(username, decision.fault)
+    if (decision.result === 'allow') return allowed({ clientId, username }, decision.fields)
     if (decision.result === 'deny' || (isGoAuth && isLast))
       return denied('the authentication service denied the client')
     return UNKNOWN
   }
 
-  #allowed(client: AccessClient, fields: Readonly<Record<string, unknown>> | undefined): Verdict {
+  function allowed(client: AccessClient, fields: Readonly<Record<string, unknown>> | undefined): Verdict {
     if (fields === undefined) return { type: 'allowed', username: client.username }
-    this.#checkOverride(fields['clientid_override'], client.clientId)
+    checkOverride(fields['clientid_override'], client.clientId)
     const { expire_at: expiresAt, is_superuser: isSuperuser, acl, client_attrs: attributes } = fields
     try {
       const grant = grantOf({ expiresAt, isSuperuser, acl, attributes }, client)
-      if ((grant.expiresAtMs ?? Infinity) <= this.#clock.wallNow())
+      if ((grant.expiresAtMs ?? Infinity) <= ports.clock.wallNow())
         return denied('the authentication service sent an expire_at in the past')
       return { type: 'allowed', username: client.username, grant }
     } catch (error) {
       // `onFailure` does not apply: `allow` would admit the client without the restrictions that the service meant to impose.
-      return busy(this.#service.failure(`sent an invalid response: ${errorMessage(error)}`).fault)
+      return busy(service.failure(`sent an invalid response: ${errorMessage(error)}`).fault)
     }
   }
 
-  #failed(username: string | undefined, fault: string): Verdict {
-    const { onFailure } = this.#options
+  function failed(username: string | undefined, fault: string): Verdict {
     if (onFailure === 'allow') return { type: 'allowed', username }
     return onFailure === 'ignore' ? UNKNOWN : busy(fault)
   }

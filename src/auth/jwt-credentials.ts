@@ -7,8 +7,6 @@ import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import { errorMessage } from '../../core/errors.ts'
 import { claimText, hasClaim, parseClaim } from '../../core/jwt-claims.ts'
 import type { CredentialSource, Credentials, Verdict } from '../../core/ports/access-policy.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
 import { grantOf, overrideCheck } from './client-grant.ts'
 import { readCaFile } from './http-caller.ts'
 import {
@@ -35,56 +33,48 @@ export async function loadJwtCredentials(
   { jwt, caFile }: { readonly jwt: JwtOptions & TokenKeys; readonly caFile?: string | undefined },
   ports: ClockAndLogger,
   cache?: KeySetCache,
-): Promise<JwtCredentials | undefined> {
+): Promise<CredentialSource | undefined> {
   const verify = await loadTokenVerifier(jwt, await readCaFile(caFile), ports, 'auth.jwt', cache)
   if (jwt.jwks !== undefined && !jwt.claims.some(claim => /^(?:iss|aud)=/.test(claim)))
     ports.logger.warn(
       'auth.jwt.jwks is set without an issuer or audience, so tokens of every tenant and application that shares these keys are accepted; add iss=… and aud=… to auth.jwt.claims',
       { event: 'auth.jwt-unrestricted' },
     )
-  return verify && new JwtCredentials(jwt, verify, ports.clock, ports.logger)
+  return verify && jwtCredentials(jwt, verify, ports)
 }
 
-export class JwtCredentials implements CredentialSource {
-  readonly #options: JwtOptions
-  readonly #usernameClaim: string
-  readonly #claims: readonly (readonly [name: string, value: string])[]
-  readonly #verify: TokenVerifier
-  readonly #clock: Clock
-  readonly #checkOverride: ReturnType<typeof overrideCheck>
+function jwtCredentials(options: JwtOptions, verify: TokenVerifier, ports: ClockAndLogger): CredentialSource {
+  const checkOverride = overrideCheck(ports.logger)
+  const claims = options.claims.map(claim =>
+    parseClaim(claim.replaceAll('${username}', '%u').replaceAll('${clientid}', '%c')),
+  )
+  const usernameClaim = options.usernameClaim ?? claims.find(([, value]) => value === '%u')?.[0] ?? 'sub'
+  return { check }
 
-  constructor(options: JwtOptions, verify: TokenVerifier, clock: Clock, logger: Logger) {
-    const { claims, usernameClaim } = options
-    this.#options = options
-    this.#verify = verify
-    this.#clock = clock
-    this.#checkOverride = overrideCheck(logger)
-    this.#claims = claims.map(claim =>
-      parseClaim(claim.replaceAll('${username}', '%u').replaceAll('${clientid}', '%c')),
-    )
-    this.#usernameClaim = usernameClaim ?? this.#claims.find(([, value]) => value === '%u')?.[0] ?? 'sub'
-  }
-
-  check(credentials: Credentials, done: (verdict: Verdict) => void): void {
+  function check(credentials: Credentials, done: (verdict: Verdict) => void): void {
     const { username, password } = credentials
-    const isName = this.#options.from === 'username'
+    const isName = options.from === 'username'
     const token = isName ? username : password && Buffer.from(password).toString()
     if (token === undefined || !isToken(token)) done(UNKNOWN)
-    else void this.#authenticate(token, credentials.clientId, isName ? undefined : username).then(done)
+    else void authenticate(token, credentials.clientId, isName ? undefined : username).then(done)
   }
 
-  async #authenticate(token: string, clientId: string, claimedName: string | undefined): Promise<Verdict> {
+  async function authenticate(
+    token: string,
+    clientId: string,
+    claimedName: string | undefined,
+  ): Promise<Verdict> {
     try {
-      // jose rounds the current time down to whole seconds, so its time checks are disabled in favour of `#checkTimes`.
-      const payload = await this.#verify(token, { clockTolerance: Number.MAX_VALUE })
-      this.#checkTimes(payload)
-      for (const [name, value] of this.#claims) {
+      // jose rounds the current time down to whole seconds, so its time checks are disabled in favour of `checkTimes`.
+      const payload = await verify(token, { clockTolerance: Number.MAX_VALUE })
+      checkTimes(payload)
+      for (const [name, value] of claims) {
         const expected = value.replace(/%[cu]/g, mark => (mark === '%c' ? clientId : (claimedName ?? '')))
         if ((value.includes('%u') && claimedName === undefined) || !hasClaim(payload, name, expected))
           throw new Error(`its claim ${name} is not ${JSON.stringify(expected)}`)
       }
-      const client = { clientId, username: this.#usernameOf(payload, claimedName) }
-      this.#checkOverride(payload['clientid_override'], clientId)
+      const client = { clientId, username: usernameOf(payload, claimedName) }
+      checkOverride(payload['clientid_override'], clientId)
       const { exp, acl, client_attrs: attributes } = payload
       return {
         type: 'allowed',
@@ -98,24 +88,23 @@ export class JwtCredentials implements CredentialSource {
   }
 
   /** Checks `nbf` and `exp`. The tolerance applies only to `nbf`: a client with an expired token would be disconnected at once. */
-  #checkTimes({ nbf, exp }: JWTPayload): void {
-    const nowMs = this.#clock.wallNow()
+  function checkTimes({ nbf, exp }: JWTPayload): void {
+    const nowMs = ports.clock.wallNow()
     if (exp !== undefined && exp * 1000 <= nowMs) throw new Error(`it expired at ${timeOf(exp)}`)
-    if (nbf !== undefined && nbf * 1000 > nowMs + (this.#options.clockToleranceMs ?? 0))
+    if (nbf !== undefined && nbf * 1000 > nowMs + (options.clockToleranceMs ?? 0))
       throw new Error(
         `it is not valid before ${timeOf(nbf)}; check the clocks, or raise auth.jwt.clockToleranceMs`,
       )
   }
 
   /** Returns undefined for an absent or empty claim. Throws for an invalid one, which must not mean anonymous. */
-  #usernameOf(payload: JWTPayload, claimedName: string | undefined): string | undefined {
-    const name = this.#usernameClaim
-    if (this.#claims.some(([claim, value]) => claim === name && value === '%u')) return claimedName
-    const claim = payload[name] ?? ''
+  function usernameOf(payload: JWTPayload, claimedName: string | undefined): string | undefined {
+    if (claims.some(([claim, value]) => claim === usernameClaim && value === '%u')) return claimedName
+    const claim = payload[usernameClaim] ?? ''
     const username = typeof claim === 'boolean' ? undefined : claimText(claim)
     // Refuse lone surrogates: UTF-8 encodes them all as U+FFFD, so different names would collide.
     if (username === undefined || /\p{Cs}/u.test(username))
-      throw new Error(`its claim ${name} is not a valid user name`)
+      throw new Error(`its claim ${usernameClaim} is not a valid user name`)
     return username === '' ? undefined : username
   }
 }
