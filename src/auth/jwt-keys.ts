@@ -13,8 +13,6 @@ import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import { decodePem, decodeText } from '../../core/decode-text.ts'
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
 import { isPlaceholder, PLACEHOLDER_IN_FILE } from '../../core/placeholder.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
 import { within } from '../../core/promises.ts'
 import { KEY_FILE_BYTES_MAX, readLimitedFile } from './auth-file.ts'
 import { HttpCaller } from './http-caller.ts'
@@ -54,7 +52,7 @@ export async function loadTokenVerifier(
   if (jwks === undefined) return undefined
   if (!/^https?:\/\//.test(jwks)) return readKeySet(`${section}.jwks`, jwks)
   const caller = new HttpCaller({ url: jwks, timeoutMs: TIMEOUT_MS, ca }, ports.clock)
-  return new KeySetEndpoint(caller, cache, ports).verify
+  return remoteKeySet(caller, cache, ports)
 }
 
 const TIMEOUT_MS = 5_000
@@ -130,26 +128,16 @@ const REFRESH_WAIT_MS = 250
  * Caches the key set of a JWKS URL. To follow key rotation, it is fetched again after `MAX_AGE_MS` or when no key
  * verifies a token, but at most once per `PAUSE_MS`. If a fetch fails, the cached keys stay in use.
  */
-class KeySetEndpoint {
-  readonly #caller: HttpCaller
-  readonly #clock: Clock
-  readonly #logger: Logger
-  readonly #cache: KeySetCache
-  #fault = ''
-  #fetchedAtMs = -Infinity
-  #fetching: Promise<void> | undefined
+function remoteKeySet(caller: HttpCaller, cache: KeySetCache, ports: ClockAndLogger): TokenVerifier {
+  const { clock, logger } = ports
+  let fault = ''
+  let fetchedAtMs = -Infinity
+  let fetching: Promise<void> | undefined
   /** Resolves when the refresh of an old key set has ended or has taken `REFRESH_WAIT_MS`. */
-  #refreshWait: Promise<void> | undefined
+  let refreshWait: Promise<void> | undefined
 
-  constructor(caller: HttpCaller, cache: KeySetCache, { clock, logger }: ClockAndLogger) {
-    this.#caller = caller
-    this.#cache = cache
-    this.#clock = clock
-    this.#logger = logger
-  }
-
-  readonly verify: TokenVerifier = async (token, options) => {
-    const keys = await this.#currentKeys()
+  return async (token, options) => {
+    const keys = await currentKeys()
     try {
       return await verifyBySet(token, keys, options)
     } catch (error) {
@@ -158,44 +146,43 @@ class KeySetEndpoint {
         !(error instanceof errors.JWSSignatureVerificationFailed)
       )
         throw error
-      const next = await this.#latestKeys()
+      const next = await latestKeys()
       if (next === keys) throw error
       return verifyBySet(token, next, options)
     }
   }
 
-  async #currentKeys(): Promise<JWTVerifyGetKey> {
-    if (this.#cache.keys === undefined) return this.#latestKeys()
-    if (this.#clock.now() - this.#fetchedAtMs > MAX_AGE_MS)
-      this.#refreshWait = within(this.#clock, REFRESH_WAIT_MS, (this.#fetching ??= this.#fetch()))
-    await this.#refreshWait
-    return this.#cache.keys
+  async function currentKeys(): Promise<JWTVerifyGetKey> {
+    if (cache.keys === undefined) return latestKeys()
+    if (clock.now() - fetchedAtMs > MAX_AGE_MS)
+      refreshWait = within(clock, REFRESH_WAIT_MS, (fetching ??= fetchKeys()))
+    await refreshWait
+    return cache.keys
   }
 
-  async #latestKeys(): Promise<JWTVerifyGetKey> {
-    if (this.#clock.now() - this.#fetchedAtMs > PAUSE_MS) this.#fetching ??= this.#fetch()
-    await this.#fetching
-    if (this.#cache.keys === undefined)
-      throw new KeysMissing(`no keys are available: ${this.#caller.name} ${this.#fault}`)
-    return this.#cache.keys
+  async function latestKeys(): Promise<JWTVerifyGetKey> {
+    if (clock.now() - fetchedAtMs > PAUSE_MS) fetching ??= fetchKeys()
+    await fetching
+    if (cache.keys === undefined) throw new KeysMissing(`no keys are available: ${caller.name} ${fault}`)
+    return cache.keys
   }
 
-  async #fetch(): Promise<void> {
-    this.#fetchedAtMs = this.#clock.now()
+  async function fetchKeys(): Promise<void> {
+    fetchedAtMs = clock.now()
     try {
-      const { status, json } = await this.#caller.fetchJson()
+      const { status, json } = await caller.fetchJson()
       if (status !== 200) throw new Error(`answered HTTP ${status}`)
-      this.#cache.keys = createLocalJWKSet(json as JSONWebKeySet) // validates the structure
+      cache.keys = createLocalJWKSet(json as JSONWebKeySet) // validates the structure
     } catch (error) {
-      this.#fault =
+      fault =
         error instanceof errors.JWKSInvalid ? 'answered JSON that is not a key set' : errorMessage(error)
-      this.#logger.warn('the JWKS request failed; any cached keys stay in use', {
+      logger.warn('the JWKS request failed; any cached keys stay in use', {
         event: 'auth.jwks-failed',
-        url: this.#caller.name,
-        fault: this.#fault,
+        url: caller.name,
+        fault,
       })
     } finally {
-      this.#fetching = undefined
+      fetching = undefined
     }
   }
 }
