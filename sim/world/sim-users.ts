@@ -2,7 +2,7 @@
 import { hash } from 'node:crypto'
 import { DirectoryCache } from '../../coordination/directory/directory-cache.ts'
 import type { Random } from '../../core/ports/random.ts'
-import { DirectoryCredentials } from '../../src/auth/directory/directory-credentials.ts'
+import { directoryCredentials } from '../../src/auth/directory/directory-credentials.ts'
 import { DirectoryRules } from '../../src/auth/directory/directory-rules.ts'
 import { DirectoryUsers } from '../../src/auth/directory/directory-users.ts'
 import { UserListeners } from '../../src/auth/directory/user-listeners.ts'
@@ -33,7 +33,7 @@ export function simulatedUsers(
   return {
     users: { cache, tenants, isEnabled: true },
     access: {
-      credentials: new DirectoryCredentials(cache, new PasswordVerifier(random)),
+      credentials: directoryCredentials(cache, new PasswordVerifier(random)),
       rules: new DirectoryRules(users, [ANONYMOUS_ACL, ...sources]),
       userTag,
     },

@@ -49,22 +49,14 @@ export interface AccessHooks {
 /** A hook has timed out, or has too many calls pending. */
 export class HookBusyError extends Error {}
 
-export class HookCredentials implements CredentialSource {
-  readonly #authenticate: NonNullable<AccessHooks['authenticate']>
+export function hookCredentials(authenticate: NonNullable<AccessHooks['authenticate']>): CredentialSource {
+  return { check: (credentials, done) => void ask(credentials).then(done) }
 
-  constructor(authenticate: NonNullable<AccessHooks['authenticate']>) {
-    this.#authenticate = authenticate
-  }
-
-  check(credentials: Credentials, done: (verdict: Verdict) => void): void {
-    void this.#ask(credentials).then(done)
-  }
-
-  async #ask(credentials: Credentials): Promise<Verdict> {
+  async function ask(credentials: Credentials): Promise<Verdict> {
     const { clientId, username: claimed, password, remote, certificate: shown } = credentials
     try {
       const certificate = shown?.fault === undefined ? shown : undefined
-      const answer = await this.#authenticate({ clientId, username: claimed, password, remote, certificate })
+      const answer = await authenticate({ clientId, username: claimed, password, remote, certificate })
       if (answer === undefined) return UNKNOWN
       if (answer === false) return denied('refused by the authenticate hook')
       const admission = answer === true ? {} : admissionOf(answer)

@@ -1,22 +1,19 @@
-import type { CredentialSource, Credentials, Verdict } from '../../core/ports/access-policy.ts'
+import type { CredentialSource } from '../../core/ports/access-policy.ts'
 import { denied, UNKNOWN } from './verdicts.ts'
 
 const FIELDS = { cn: 'commonName', san: 'alternativeName', fingerprint: 'fingerprint' } as const
 
 /** mTLS authentication: takes the user name from the client certificate. The listener checks validity and revocation. */
-export class CertificateCredentials implements CredentialSource {
-  readonly #field: (typeof FIELDS)[keyof typeof FIELDS]
-
-  constructor(field: keyof typeof FIELDS) {
-    this.#field = FIELDS[field]
-  }
-
-  check({ certificate }: Credentials, done: (verdict: Verdict) => void): void {
-    if (certificate === undefined) return done(UNKNOWN)
-    const { fault, [this.#field]: username = '' } = certificate
-    if (fault !== undefined) done(denied(fault))
-    else if (username === '') done(denied(NAMELESS[this.#field]))
-    else done({ type: 'allowed', username })
+export function certificateCredentials(clientUsername: keyof typeof FIELDS): CredentialSource {
+  const field = FIELDS[clientUsername]
+  return {
+    check({ certificate }, done) {
+      if (certificate === undefined) return done(UNKNOWN)
+      const { fault, [field]: username = '' } = certificate
+      if (fault !== undefined) done(denied(fault))
+      else if (username === '') done(denied(NAMELESS[field]))
+      else done({ type: 'allowed', username })
+    },
   }
 }
 

@@ -2,28 +2,19 @@ import type { CredentialSource, Credentials, Verdict } from '../../core/ports/ac
 import { UNKNOWN } from './verdicts.ts'
 
 /** An authentication chain: the first source that allows or refuses the client decides. */
-export class OrderedSources implements CredentialSource {
-  readonly #sources: readonly CredentialSource[]
-
-  constructor(sources: readonly CredentialSource[]) {
-    this.#sources = sources
-  }
-
-  check(credentials: Credentials, done: (verdict: Verdict) => void): void {
-    this.#ask(0, credentials, done)
-  }
-
-  isProofValid(username: string, proof: unknown): boolean {
-    return this.#sources.some(source => source.isProofValid?.(username, proof) === true)
-  }
-
-  #ask(index: number, credentials: Credentials, done: (verdict: Verdict) => void): void {
-    const source = this.#sources[index]
+export function orderedSources(sources: readonly CredentialSource[]): CredentialSource {
+  const ask = (index: number, credentials: Credentials, done: (verdict: Verdict) => void): void => {
+    const source = sources[index]
     if (source === undefined) return done(UNKNOWN)
     const onVerdict = (verdict: Verdict): void => {
-      if (verdict.type === 'unknown') this.#ask(index + 1, credentials, done)
+      if (verdict.type === 'unknown') ask(index + 1, credentials, done)
       else done(verdict)
     }
-    source.check(credentials, onVerdict, index === this.#sources.length - 1)
+    source.check(credentials, onVerdict, index === sources.length - 1)
+  }
+  return {
+    check: (credentials, done) => ask(0, credentials, done),
+    isProofValid: (username, proof) =>
+      sources.some(source => source.isProofValid?.(username, proof) === true),
   }
 }

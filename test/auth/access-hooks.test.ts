@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { HookCredentials, HookRules, type AccessHooks } from '../../src/auth/access-hooks.ts'
+import { hookCredentials, HookRules, type AccessHooks } from '../../src/auth/access-hooks.ts'
 import type { Verdict } from '../../core/ports/access-policy.ts'
 import type { PeerCertificate } from '../../core/ports/byte-stream.ts'
 import { startBroker, type TestBroker } from '../support/broker.ts'
@@ -18,9 +18,9 @@ const certificate: PeerCertificate = {
   raw: Buffer.alloc(0),
 }
 
-describe('HookCredentials', () => {
+describe('hookCredentials', () => {
   function judge(authenticate: Authenticate, shown = certificate): Promise<Verdict> {
-    return verdictOn(new HookCredentials(authenticate), { username: 'u', certificate: shown })
+    return verdictOn(hookCredentials(authenticate), { username: 'u', certificate: shown })
   }
 
   it("maps the hook's true, false and undefined to allowed, refused and unknown", async () => {

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { truncateSync } from 'node:fs'
 import { connect } from 'node:tls'
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt'
-import { CertificateCredentials } from '../../src/auth/certificate-credentials.ts'
+import { certificateCredentials } from '../../src/auth/certificate-credentials.ts'
 import { hashPassword } from '../../src/auth/password-hash.ts'
 import type { ByteStream, PeerCertificate } from '../../core/ports/byte-stream.ts'
 import { listen } from '../../src/listeners/listen.ts'
@@ -266,7 +266,7 @@ describeBothEngines('client certificates', function (engine) {
 
   it('give the verdict "refused" if invalid, and "unknown" if the client presents none', async () => {
     await start(['root'])
-    const source = new CertificateCredentials('cn')
+    const source = certificateCredentials('cn')
     assert.equal((await verdictOn(source, { certificate: await present(['impostor']) })).type, 'refused')
     assert.equal((await verdictOn(source, {})).type, 'unknown')
   })
@@ -281,7 +281,7 @@ describeBothEngines('client certificates', function (engine) {
       ['cn', '/CN=a/CN=b', 'DNS:a', undefined],
     ] as const) {
       pki.issue('named', { by: 'root', subject, extensions: [`subjectAltName=${names}`] })
-      const verdict = await verdictOn(new CertificateCredentials(field), {
+      const verdict = await verdictOn(certificateCredentials(field), {
         certificate: await present(['named']),
       })
       assert.equal(verdict.type === 'allowed' ? verdict.username : verdict.type, username ?? 'refused', names)

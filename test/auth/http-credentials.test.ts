@@ -7,7 +7,7 @@ import tls from 'node:tls'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { ClientAcl } from '../../src/auth/client-acl.ts'
 import { loadHttpCredentials } from '../../src/auth/http-credentials.ts'
-import { OrderedSources } from '../../src/auth/ordered-sources.ts'
+import { orderedSources } from '../../src/auth/ordered-sources.ts'
 import { configSchema } from '../../src/config/schema.ts'
 import type { CredentialSource, Verdict } from '../../core/ports/access-policy.ts'
 import { AnsweringServer, json } from '../support/answering-server.ts'
@@ -227,7 +227,7 @@ describe('HttpCredentials', () => {
         assert.deepEqual(await verdictOn(source, { ...device, ...incomplete }), { type: 'unknown' })
       server.answer = () => refusing
       assert.deepEqual(await verdictOn(source, device), { type: 'unknown' })
-      const asLast = await verdictOn(new OrderedSources([source]), device)
+      const asLast = await verdictOn(orderedSources([source]), device)
       assert.match(asLast.type === 'refused' ? asLast.detail : '', /service denied the client/)
     })
   }

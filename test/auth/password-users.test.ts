@@ -2,16 +2,16 @@ import assert from 'node:assert/strict'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { LoginQueue } from '../../src/auth/login-queue.ts'
 import { hashPassword, parsePasswordHash, type PasswordHash } from '../../src/auth/password-hash.ts'
-import { PasswordUsers } from '../../src/auth/password-users.ts'
+import { passwordUsers } from '../../src/auth/password-users.ts'
 import type { Verdict } from '../../core/ports/access-policy.ts'
 import { PasswordVerifier } from '../../src/auth/password-verifier.ts'
 
-describe('PasswordUsers', () => {
-  let users: PasswordUsers
+describe('passwordUsers', () => {
+  let users: ReturnType<typeof passwordUsers>
 
   before(async () => {
     const hash = parsePasswordHash(await hashPassword('secret', 1)) as PasswordHash
-    users = new PasswordUsers(new Map([['alice', hash]]), new PasswordVerifier(new SeededRandom(1)))
+    users = passwordUsers(new Map([['alice', hash]]), new PasswordVerifier(new SeededRandom(1)))
   })
 
   /** Returns the verdict, and whether it was synchronous, which means that no hash was computed. */

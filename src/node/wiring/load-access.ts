@@ -1,15 +1,15 @@
 import { createHash, type Hash } from 'node:crypto'
 import type { BasePorts } from '../../../core/ports/base-ports.ts'
-import { HookCredentials, HookRules, type AccessHooks } from '../../auth/access-hooks.ts'
+import { hookCredentials, HookRules, type AccessHooks } from '../../auth/access-hooks.ts'
 import type { AclContext } from '../../auth/acl-warnings.ts'
-import { CertificateCredentials } from '../../auth/certificate-credentials.ts'
-import { DirectoryCredentials } from '../../auth/directory/directory-credentials.ts'
+import { certificateCredentials } from '../../auth/certificate-credentials.ts'
+import { directoryCredentials } from '../../auth/directory/directory-credentials.ts'
 import { loadHttpAuthorizer } from '../../auth/http-authorizer.ts'
 import { loadHttpCredentials } from '../../auth/http-credentials.ts'
 import { loadAcl } from '../../auth/load-acl.ts'
-import { OrderedSources } from '../../auth/ordered-sources.ts'
+import { orderedSources } from '../../auth/ordered-sources.ts'
 import { loadPasswords } from '../../auth/password-file.ts'
-import { PasswordUsers } from '../../auth/password-users.ts'
+import { passwordUsers } from '../../auth/password-users.ts'
 import { deriveProbeSecret } from '../../auth/scram/derived-secret.ts'
 import { ScramSha256 } from '../../auth/scram/scram-sha-256.ts'
 import { loadScramVerifiers } from '../../auth/scram/scram-verifier-file.ts'
@@ -51,7 +51,7 @@ export async function loadAccess(
   const rules: RuleSource[] = []
   const sources: Partial<Record<CredentialSourceName, CredentialSource | undefined>> = {
     jwt: await loadTokens(auth, ports, stores),
-    directory: auth.directory ? new DirectoryCredentials(stores.cache, stores.verifier) : undefined,
+    directory: auth.directory ? directoryCredentials(stores.cache, stores.verifier) : undefined,
     postgres: stores.postgres,
     http: await loadHttpCredentials(auth, ports),
   }
@@ -66,16 +66,16 @@ export async function loadAccess(
   if (auth.passwordFile !== undefined) {
     const hashes = await loadPasswords(auth.passwordFile, digest)
     logins.set('auth.passwordFile', hashes)
-    sources.passwordFile = new PasswordUsers(hashes, stores.verifier)
+    sources.passwordFile = passwordUsers(hashes, stores.verifier)
   }
   const credentialsOf = (
     names: readonly CredentialSourceName[],
     tls: ListenerConfig['tls'] | NodeConfig['mqtt']['tls'],
   ): CredentialSource | undefined => {
-    const certificate = tls?.clientCaFile && new CertificateCredentials(tls.clientUsername)
+    const certificate = tls?.clientCaFile && certificateCredentials(tls.clientUsername)
     const asked = names.flatMap(name => (name === 'certificate' ? certificate : sources[name]) || [])
-    if (hooks.authenticate !== undefined) asked.unshift(new HookCredentials(hooks.authenticate))
-    return asked.length === 0 ? undefined : new OrderedSources(asked)
+    if (hooks.authenticate !== undefined) asked.unshift(hookCredentials(hooks.authenticate))
+    return asked.length === 0 ? undefined : orderedSources(asked)
   }
   const credentials = credentialsOf(order, mqtt.tls)
   const entries = new Map<string, ListenerAuth>()
