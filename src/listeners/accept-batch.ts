@@ -12,26 +12,19 @@ type Accepted = Pick<SocketStream, 'startReading'>
  * Node accepts one connection per listening socket and turn. In a connection storm every turn would run the whole CONNECT path for a few
  * clients, on cold CPU caches.
  */
-export class AcceptBatch {
-  readonly #clock: Pick<Clock, 'now' | 'defer'>
-  readonly #waiting: Accepted[] = []
-  #hasGrown = false
-  #endMs = 0
-
-  constructor(clock: Pick<Clock, 'now' | 'defer'>) {
-    this.#clock = clock
+export function acceptBatch(clock: Pick<Clock, 'now' | 'defer'>): (connection: Accepted) => void {
+  const waiting: Accepted[] = []
+  let hasGrown = false
+  let endMs = 0
+  const afterTurn = (): void => {
+    if (hasGrown && clock.now() < endMs) clock.defer(afterTurn)
+    else for (const connection of waiting.splice(0)) connection.startReading()
+    hasGrown = false
   }
-
-  add(connection: Accepted): void {
-    this.#hasGrown = true
-    if (this.#waiting.push(connection) > 1) return
-    this.#endMs = this.#clock.now() + BATCH_MS_MAX
-    this.#clock.defer(this.#afterTurn)
-  }
-
-  readonly #afterTurn = (): void => {
-    if (this.#hasGrown && this.#clock.now() < this.#endMs) this.#clock.defer(this.#afterTurn)
-    else for (const connection of this.#waiting.splice(0)) connection.startReading()
-    this.#hasGrown = false
+  return connection => {
+    hasGrown = true
+    if (waiting.push(connection) > 1) return
+    endMs = clock.now() + BATCH_MS_MAX
+    clock.defer(afterTurn)
   }
 }

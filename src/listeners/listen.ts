@@ -9,7 +9,7 @@ import {
 import { ThrottledLog } from '../../core/logging/throttled-log.ts'
 import { GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import type { ByteStream } from '../../core/ports/byte-stream.ts'
-import { AcceptBatch } from './accept-batch.ts'
+import { acceptBatch } from './accept-batch.ts'
 import { afterProxyHeader } from './behind-proxy.ts'
 import { ConnectionLimit } from './connection-limit.ts'
 import { afterAdmission } from './handshake-admission.ts'
@@ -83,11 +83,11 @@ export async function listen(
   switch (protocol) {
     case 'mqtt': {
       const buffers = new ReadBuffers()
-      const batch = new AcceptBatch(components.clock)
+      const addToBatch = acceptBatch(components.clock)
       const server = createServer(socket => {
         const stream = new SocketStream(socket, buffers)
         onConnection(server, stream)
-        batch.add(stream)
+        addToBatch(stream)
       })
       return bind(server, options, components)
     }

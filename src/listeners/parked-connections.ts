@@ -31,8 +31,8 @@ export function parkWhileOverloaded(
   serve: (socket: Socket) => void,
 ): void {
   const { admission, clock } = components
-  const firstReads = new DelayQueue(clock, FIRST_READ_MS, parked => parked.read())
-  const timeouts = new DelayQueue(clock, limits.connectTimeoutMs, parked =>
+  const readLater = delayed(clock, FIRST_READ_MS, parked => parked.read())
+  const rejectLater = delayed(clock, limits.connectTimeoutMs, parked =>
     parked.reject('the CONNECT timed out waiting for admission'),
   )
   const descriptorsMax = clientDescriptorsMax()
@@ -41,38 +41,30 @@ export function parkWhileOverloaded(
     admission.noteAccepted(listening.length)
     const parked = new ParkedConnection(handle, components, serve)
     admission.enqueue(serve, parked)
-    firstReads.add(parked)
-    timeouts.add(parked)
+    readLater(parked)
+    rejectLater(parked)
     return true
   }
   for (const server of listening) interceptAccepts(server, park)
 }
 
+type ParkedAction = (parked: ParkedConnection) => void
+
 /** Runs an action for each connection that is still parked after `delayMs`. A timer for each would take more memory than the connection. */
-class DelayQueue {
-  readonly #clock: Clock
-  readonly #delayMs: number
-  readonly #action: (parked: ParkedConnection) => void
+function delayed(clock: Clock, delayMs: number, action: ParkedAction): ParkedAction {
   /** The connections that share the latest timer. */
-  #batch: ParkedConnection[] = []
-  #batchEndMs = -Infinity
-
-  constructor(clock: Clock, delayMs: number, action: (parked: ParkedConnection) => void) {
-    this.#clock = clock
-    this.#delayMs = delayMs
-    this.#action = action
-  }
-
-  add(parked: ParkedConnection): void {
-    const nowMs = this.#clock.now()
-    if (nowMs >= this.#batchEndMs) {
-      const batch: ParkedConnection[] = (this.#batch = [])
-      this.#batchEndMs = nowMs + BATCH_MS
-      this.#clock.schedule(this.#delayMs + BATCH_MS, () => {
-        for (const due of batch.splice(0)) if (!due.hasLeft()) this.#action(due)
+  let latest: ParkedConnection[] = []
+  let batchEndMs = -Infinity
+  return parked => {
+    const nowMs = clock.now()
+    if (nowMs >= batchEndMs) {
+      const batch: ParkedConnection[] = (latest = [])
+      batchEndMs = nowMs + BATCH_MS
+      clock.schedule(delayMs + BATCH_MS, () => {
+        for (const due of batch.splice(0)) if (!due.hasLeft()) action(due)
       })
     }
-    this.#batch.push(parked)
+    latest.push(parked)
   }
 }
 

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
-import { AcceptBatch } from '../../src/listeners/accept-batch.ts'
+import { acceptBatch } from '../../src/listeners/accept-batch.ts'
 
-describe('AcceptBatch', () => {
+describe('acceptBatch', () => {
   /** Runs one event loop turn per entry of `accepts`; true accepts a connection. Returns how many are being read after each turn. */
   function startedAfter(turnMs: number, accepts: readonly boolean[]): number[] {
     const deferred: (() => void)[] = []
     let [nowMs, started] = [0, 0]
-    const batch = new AcceptBatch({ now: () => nowMs, defer: task => deferred.push(task) })
+    const addToBatch = acceptBatch({ now: () => nowMs, defer: task => deferred.push(task) })
     return accepts.map(isAccepting => {
-      if (isAccepting) batch.add({ startReading: () => started++ })
+      if (isAccepting) addToBatch({ startReading: () => started++ })
       nowMs += turnMs
       for (const task of deferred.splice(0)) task()
       return started
