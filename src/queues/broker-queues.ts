@@ -45,8 +45,8 @@ import { QueueResizer, type ResizerPorts } from './placement/queue-resizer.ts'
 import { perQueueMetrics } from './per-queue-metrics.ts'
 import { queueMetrics } from './queue-metrics.ts'
 import { updatedDeclaration } from './queue-update.ts'
-import { PartitionBalancer } from './placement/partition-balancer.ts'
-import { ReclaimWatch } from './placement/reclaim-watch.ts'
+import { partitionBalancer } from './placement/partition-balancer.ts'
+import { reclaimCheck } from './placement/reclaim-watch.ts'
 import { sources, type PublishSource } from '../mqtt/publish-origin.ts'
 
 const CHECK_INTERVAL_MS = 1000
@@ -208,7 +208,7 @@ export class BrokerQueues implements QueueControl, Feature {
       others: () => coordinator.members.filter(member => member.nodeId !== nodeId),
       announceRouted: routedResizeNumber => coordinator.presence.describe({ routedResizeNumber }),
     })
-    const balancer = new PartitionBalancer({
+    const rebalance = partitionBalancer({
       hasHeadroom: id =>
         coordinator.members.some(member => member.nodeId === id && member.lacksHeadroom !== true),
       ...{ nodeId, clock, ...this.#ports.routing },
@@ -221,7 +221,7 @@ export class BrokerQueues implements QueueControl, Feature {
         ),
       migrate: async (partition, to) => this.#owned?.migrate(partition, to),
     })
-    const reclaims = new ReclaimWatch({
+    const checkReclaims = reclaimCheck({
       nodeId,
       coordinator,
       partitions: () =>
@@ -232,8 +232,8 @@ export class BrokerQueues implements QueueControl, Feature {
     this.#checkTimer = clock.repeat(CHECK_INTERVAL_MS, () => {
       this.#declareMissing()
       this.#resizer?.check()
-      reclaims.check()
-      if (!mqtt.sessions.isDraining) balancer.check()
+      checkReclaims()
+      if (!mqtt.sessions.isDraining) rebalance()
     })
     this.#declareMissing()
   }

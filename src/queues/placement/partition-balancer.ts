@@ -19,57 +19,52 @@ interface BalancerPorts extends Pick<OwnedQueuesPorts, 'nodeId' | 'clock' | 'can
 /** Membership must be stable for this long, so that partitions are not moved while nodes are still joining or leaving. */
 const SETTLED_MS = 10_000
 
-/** Rebalances partitions until, for each queue, the nodes' partition counts differ by at most one. */
-export class PartitionBalancer {
-  readonly #ports: BalancerPorts
-  #members = ''
-  #sinceMs = 0
-  #isMigrating = false
-  #evictionCount = 0
+/**
+ * Rebalances partitions until, for each queue, the nodes' partition counts differ by at most one. Call the result periodically. It migrates
+ * all misplaced partitions, and at most one other once membership is stable.
+ */
+export function partitionBalancer(ports: BalancerPorts): () => void {
+  const { nodeId, clock, local, remote, candidates, queues, canOwn, hasHeadroom, migrate } = ports
+  let lastMembers = ''
+  let sinceMs = 0
+  let isMigrating = false
+  let evictionCount = 0
 
-  constructor(ports: BalancerPorts) {
-    this.#ports = ports
-  }
-
-  /** Migrates all misplaced partitions, and at most one other once membership is stable. Call periodically. */
-  check(): void {
-    const { clock, candidates, queues, canOwn, migrate } = this.#ports
+  return () => {
     const members = candidates().toSorted()
-    for (const partition of this.#ports.misplaced()) this.#evict(partition, members)
-    if (members.join() !== this.#members) {
-      this.#members = members.join()
-      this.#sinceMs = clock.now()
+    for (const partition of ports.misplaced()) evict(partition, members)
+    if (members.join() !== lastMembers) {
+      lastMembers = members.join()
+      sinceMs = clock.now()
     }
-    if (this.#isMigrating || members.length < 2 || clock.now() - this.#sinceMs < SETTLED_MS) return
+    if (isMigrating || members.length < 2 || clock.now() - sinceMs < SETTLED_MS) return
     for (const declaration of queues()) {
-      const move = this.#moveFor(
+      const move = moveFor(
         declaration,
         members.filter(member => canOwn(member, declaration)),
       )
       if (move === undefined) continue
-      this.#isMigrating = true
+      isMigrating = true
       void migrate(...move).finally(() => {
-        this.#isMigrating = false
+        isMigrating = false
       })
       return
     }
   }
 
   /** Takes the targets in turn, so that one that refuses cannot block the partition. */
-  #evict(partition: QueueDeclaration, members: readonly NodeId[]): void {
-    const { nodeId, canOwn, hasHeadroom, migrate } = this.#ports
+  function evict(partition: QueueDeclaration, members: readonly NodeId[]): void {
     const able = members.filter(member => canOwn(member, partition))
     const targets = able.some(hasHeadroom) ? able.filter(hasHeadroom) : able
-    const target = targets[(members.indexOf(nodeId) + this.#evictionCount++) % targets.length]
+    const target = targets[(members.indexOf(nodeId) + evictionCount++) % targets.length]
     if (target !== undefined) void migrate(partition.name, target)
   }
 
   /** Returns a partition to migrate and its target, if the queue is unbalanced and this node owns the most (highest id on a tie). */
-  #moveFor(
+  function moveFor(
     declaration: QueueDeclaration,
     members: readonly NodeId[],
   ): readonly [partition: string, to: NodeId] | undefined {
-    const { nodeId, local, remote } = this.#ports
     const { name, partitions = 1, resizeNumber = 0 } = declaration
     if (partitions === 1 || members.length < 2) return undefined
     const elsewhere = new Map(
@@ -87,7 +82,7 @@ export class PartitionBalancer {
       held.get(holder)?.push(part.name)
     }
     const byCount = [...held].sort((a, b) => a[1].length - b[1].length)
-    const target = byCount.find(([member]) => this.#ports.hasHeadroom(member))
+    const target = byCount.find(([member]) => hasHeadroom(member))
     if (target === undefined) return undefined
     const [to, least] = target
     const [from, most] = byCount.at(-1)!

@@ -18,30 +18,26 @@ interface ReclaimWatchPorts {
   readonly onSurrendered: () => void
 }
 
-export class ReclaimWatch {
-  readonly #ports: ReclaimWatchPorts
+/**
+ * Returns a check to call periodically. It reads the records of the partitions from earlier epochs whenever a further member has reclaimed
+ * its sessions.
+ */
+export function reclaimCheck(ports: ReclaimWatchPorts): () => void {
+  const { nodeId, coordinator, recordOf, partitions, onSurrendered } = ports
   /** Identifies the members that had reclaimed their sessions when the records were last read. */
-  #checked = ''
+  let checked = ''
 
-  constructor(ports: ReclaimWatchPorts) {
-    this.#ports = ports
-  }
-
-  /** Reads the records of the partitions from earlier epochs whenever a further member has reclaimed its sessions. Call periodically. */
-  check(): void {
-    const { coordinator, partitions } = this.#ports
+  return () => {
     const epoch = coordinator.epoch.current
     const reclaimed = coordinator.members.filter(({ claimedEpoch }) => claimedEpoch === epoch)
     const state = [epoch, ...reclaimed.map(({ incarnation }) => incarnation)].join()
-    if (state === this.#checked) return
-    this.#checked = state
+    if (state === checked) return
+    checked = state
     for (const session of partitions())
-      if (session.isClaimed && session.token.epoch < epoch)
-        this.#verify(session).catch(() => (this.#checked = ''))
+      if (session.isClaimed && session.token.epoch < epoch) verify(session).catch(() => (checked = ''))
   }
 
-  async #verify(session: Session): Promise<void> {
-    const { nodeId, coordinator, recordOf, partitions, onSurrendered } = this.#ports
+  async function verify(session: Session): Promise<void> {
     const record = await recordOf(session.clientId)
     if (record?.how !== 'reclaimed' || record.node === nodeId) return
     const isHeld = partitions().includes(session) && session.isClaimed && session.departure === undefined
