@@ -7,7 +7,7 @@ import type { NodeConfig } from '../config/schema.ts'
 import { systemPorts } from '../system/system-ports.ts'
 import { statusOf } from './etcd-status.ts'
 import { LocalMember } from './local-member.ts'
-import { Maintenance } from './maintenance.ts'
+import { maintenance, type Maintenance } from './maintenance.ts'
 import type { MemberContext } from './member-context.ts'
 import { MemberDirectory } from './member-directory.ts'
 import { ownVoter } from './operator-commands.ts'
@@ -26,7 +26,7 @@ const HANDOVER_MS = 7000
 export class EtcdSupervisor {
   readonly #context: MemberContext
   readonly #member: LocalMember
-  readonly #maintenance: Maintenance
+  readonly #maintain: Maintenance
   /** The current problems, each with the time at which it is next logged. */
   #problems = new Map<string, number>()
   readonly #stopping = new AbortController()
@@ -47,7 +47,7 @@ export class EtcdSupervisor {
   private constructor(context: Omit<MemberContext, 'signal'>) {
     this.#context = { ...context, signal: this.#stopping.signal }
     this.#member = new LocalMember(this.#context)
-    this.#maintenance = new Maintenance(this.#context)
+    this.#maintain = maintenance(this.#context)
     void this.#supervise()
   }
 
@@ -69,7 +69,7 @@ export class EtcdSupervisor {
       await this.#member.reconcile(survey).catch((error: unknown) => problems.push(errorMessage(error)))
       const { cluster, healthy } = survey
       if (this.#member.isRunning && cluster?.url === self.clientUrl && cluster.isLeader)
-        void this.#maintenance.run(cluster, healthy)
+        void this.#maintain(cluster, healthy)
       this.#logProblems(problems)
       await pause(clock, problems.length === 0 ? HEALTHY_INTERVAL_MS : DEGRADED_INTERVAL_MS)
     }

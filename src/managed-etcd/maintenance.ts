@@ -14,36 +14,31 @@ const SHRINK_SHARE = 0.45
 const DISARM_SHARE = 0.9
 const RETRY_MS = 60_000
 
+/** Takes the next step, unless the previous one is still running. Never rejects. */
+export type Maintenance = (leader: MemberReport, healthy: readonly MemberReport[]) => Promise<void>
+
 /** Keeps etcd below its quota. Only the supervisor of etcd's leader calls it, so one member is defragmented at a time. */
-export class Maintenance {
-  readonly #context: MemberContext
-  readonly #quotaBytes: number
-  #sample: { readonly revision: number; readonly atMs: number } | undefined
-  #compactedRevision = 0
-  /** By member id: the value of `#compactedRevision` when the member last had its turn. */
-  readonly #defragmentedAt = new Map<string, number>()
-  #nextRunMs = -Infinity
+export function maintenance({ admin, clock, logger, etcd }: MemberContext): Maintenance {
+  const quotaBytes = managedQuotaBytes(etcd.quotaBytes)
+  let lastSample: { readonly revision: number; readonly atMs: number } | undefined
+  let compactedRevision = 0
+  /** By member id: the value of `compactedRevision` when the member last had its turn. */
+  const defragmentedAt = new Map<string, number>()
+  let nextRunMs = -Infinity
 
-  constructor(context: MemberContext) {
-    this.#context = context
-    this.#quotaBytes = managedQuotaBytes(context.etcd.quotaBytes)
-  }
-
-  /** Takes the next step, unless the previous one is still running. Never rejects. */
-  async run(leader: MemberReport, healthy: readonly MemberReport[]): Promise<void> {
-    const { admin, clock, logger } = this.#context
-    if (clock.now() < this.#nextRunMs) return
-    this.#nextRunMs = Infinity
+  return async (leader, healthy) => {
+    if (clock.now() < nextRunMs) return
+    nextRunMs = Infinity
     try {
-      await this.#compactEarly(leader)
-      if (leader.isFull && healthy.every(({ sizeBytes }) => sizeBytes < this.#quotaBytes * DISARM_SHARE)) {
+      await compactEarly(leader)
+      if (leader.isFull && healthy.every(({ sizeBytes }) => sizeBytes < quotaBytes * DISARM_SHARE)) {
         await admin.disarmNoSpace(leader.url)
         logger.info('etcd has free space again; disarmed NOSPACE', { event: 'etcd.alarm-disarmed' })
       } else if (leader.isFull || healthy.length === leader.members.length)
-        await this.#defragmentOne(leader, healthy)
-      this.#nextRunMs = -Infinity
+        await defragmentOne(leader, healthy)
+      nextRunMs = -Infinity
     } catch (error) {
-      this.#nextRunMs = clock.now() + RETRY_MS
+      nextRunMs = clock.now() + RETRY_MS
       logger.warn('etcd maintenance failed; retrying in a minute', {
         event: 'etcd.maintenance-failed',
         reason: faultReason(error),
@@ -51,29 +46,27 @@ export class Maintenance {
     }
   }
 
-  async #compactEarly({ url, revision, sizeBytes, isFull }: MemberReport): Promise<void> {
-    const { admin, clock } = this.#context
-    const sample = this.#sample
+  async function compactEarly({ url, revision, sizeBytes, isFull }: MemberReport): Promise<void> {
+    const sample = lastSample
     if (sample !== undefined && clock.now() - sample.atMs < SHORT_HISTORY_MS) return
-    this.#sample = { revision, atMs: clock.now() }
+    lastSample = { revision, atMs: clock.now() }
     // A full etcd accepts no writes, so its history is not worth prolonging the outage.
     const target = isFull ? revision : sample?.revision
-    if (target === undefined || (!isFull && sizeBytes < this.#quotaBytes * SHORT_HISTORY_SHARE)) return
+    if (target === undefined || (!isFull && sizeBytes < quotaBytes * SHORT_HISTORY_SHARE)) return
     await admin.compact(url, target).catch((error: unknown) => {
       if (!faultReason(error).includes('has been compacted')) throw error
     })
-    this.#compactedRevision = target
+    compactedRevision = target
   }
 
   /** Defragmentation blocks a member, so the leader hands over its leadership and leaves its own turn to its successor. */
-  async #defragmentOne(leader: MemberReport, healthy: readonly MemberReport[]): Promise<void> {
-    const { admin, logger } = this.#context
+  async function defragmentOne(leader: MemberReport, healthy: readonly MemberReport[]): Promise<void> {
     const followers = healthy.filter(member => member !== leader)
     // With fewer than three members, a blocked one stalls the cluster.
     if (followers.length < 2 && !leader.isFull) return
-    const target = [...followers, leader].find(member => this.#isFragmented(member))
+    const target = [...followers, leader].find(member => isFragmented(member))
     if (target === undefined) return
-    this.#defragmentedAt.set(target.memberId, this.#compactedRevision)
+    defragmentedAt.set(target.memberId, compactedRevision)
     if (target === leader && followers[0] !== undefined)
       return admin.moveLeader(leader.url, followers[0].memberId)
     await admin.defragment(target.url)
@@ -84,14 +77,14 @@ export class Maintenance {
     })
   }
 
-  #isFragmented({ memberId, sizeBytes, sizeInUseBytes, isFull }: MemberReport): boolean {
-    if (sizeBytes < Math.min(DEFRAGMENT_BYTES_MIN, this.#quotaBytes / 2)) return false
+  function isFragmented({ memberId, sizeBytes, sizeInUseBytes, isFull }: MemberReport): boolean {
+    if (sizeBytes < Math.min(DEFRAGMENT_BYTES_MIN, quotaBytes / 2)) return false
     // etcd 3.6 may not report the space that a compaction has freed until the next write, which a full etcd refuses.
-    if (isFull && (this.#defragmentedAt.get(memberId) ?? 0) < this.#compactedRevision) return true
-    const hasShortHistory = sizeBytes >= this.#quotaBytes * SHORT_HISTORY_SHARE
-    if (hasShortHistory && sizeInUseBytes < this.#quotaBytes * SHRINK_SHARE) return true
+    if (isFull && (defragmentedAt.get(memberId) ?? 0) < compactedRevision) return true
+    const hasShortHistory = sizeBytes >= quotaBytes * SHORT_HISTORY_SHARE
+    if (hasShortHistory && sizeInUseBytes < quotaBytes * SHRINK_SHARE) return true
     // etcd compares the quota with the size of the file, so near the quota a small gain is worthwhile too.
-    const freeShareMin = sizeBytes >= this.#quotaBytes * DISARM_SHARE ? 0.1 : 0.5
+    const freeShareMin = sizeBytes >= quotaBytes * DISARM_SHARE ? 0.1 : 0.5
     return sizeBytes - sizeInUseBytes >= sizeBytes * freeShareMin
   }
 }
