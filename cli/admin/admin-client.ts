@@ -2,7 +2,7 @@ import type { IncomingMessage } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { GrapevineError } from '../../core/errors.ts'
 import { isObject, isString, objectOf } from '../../core/json-value.ts'
-import { toHttpsUrl, toHttpUrl } from '../../src/config/host-port.ts'
+import { toHttpUrl } from '../../src/config/host-port.ts'
 import { requestOf, requiredFields, type Operation } from '../../src/schemas/admin/operation.ts'
 import { AdminAccessError, connectionError } from './connection-errors.ts'
 import { sendRequest } from './http-request.ts'
@@ -40,7 +40,7 @@ export class AdminClient {
 
   /** Returns a client with the same token and CA for another admin URL, or for host:port with the same scheme. Throws on a downgrade. */
   at(address: string): AdminClient {
-    const url = isHttps(this.url) ? toHttpsUrl(address) : toHttpUrl(address)
+    const url = toHttpUrl(address, isHttps(this.url))
     if (isHttps(this.url) && !isHttps(url))
       throw new AdminAccessError(
         `${url} is not HTTPS, unlike --admin, so no request is sent there; set admin.tls on that node`,

@@ -3,7 +3,7 @@ import { readFileSync, statSync } from 'node:fs'
 import type { Argv } from 'yargs'
 import { decodePem } from '../../core/decode-text.ts'
 import { errorMessage, systemErrorCode } from '../../core/errors.ts'
-import { toHttpsUrl, toHttpUrl } from '../../src/config/host-port.ts'
+import { toHttpUrl } from '../../src/config/host-port.ts'
 import { parseQuantity, quantityForms, type Unit } from '../../src/config/quantity.ts'
 import { AdminClient } from './admin-client.ts'
 import { UsageError } from '../errors.ts'
@@ -44,7 +44,7 @@ export function adminClient({ admin, token, 'admin-ca': caFlag }: AdminArguments
     caFile === undefined
       ? undefined
       : readCa(caFlag === undefined ? 'GRAPEVINE_ADMIN_CA' : '--admin-ca', caFile)
-  const url = ca === undefined ? toHttpUrl(admin) : toHttpsUrl(admin)
+  const url = toHttpUrl(admin, ca !== undefined)
   if (!/^https?:\/\/[^/]/.test(url) || !URL.canParse(url)) {
     throw new UsageError(`--admin ${admin} is not a URL or host:port; example: 127.0.0.1:8080`)
   }

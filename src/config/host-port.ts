@@ -3,12 +3,8 @@ import { isIP } from 'node:net'
 
 const HOST_PORT = /^(?:\[([\da-f:.]+)\]|([\w.-]+)):(\d{1,5})$/i
 
-export function toHttpUrl(address: string): string {
-  return split(address) === undefined ? address : `http://${address}`
-}
-
-export function toHttpsUrl(address: string): string {
-  return split(address) === undefined ? address : `https://${address}`
+export function toHttpUrl(address: string, isTls = false): string {
+  return split(address) === undefined ? address : `${isTls ? 'https' : 'http'}://${address}`
 }
 
 export function toMultiaddr(address: string): string {
