@@ -16,6 +16,10 @@ export class UsageError extends Error {
   }
 }
 
+export function setupFailed(message: string): GrapevineError {
+  return new GrapevineError('SETUP_FAILED', message)
+}
+
 /** Errors in the configuration or arguments. The process exits with 2, so a supervisor can be set not to restart it. */
 const USAGE: readonly ErrorCode[] = ['CONFIG_INVALID', 'CONFIG_FILE_UNREADABLE', 'TOPIC_INVALID']
 /** Errors in files named by the configuration. `start` exits with 2 for these, as for an invalid configuration. */

@@ -5,7 +5,7 @@ import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors
 import { SystemClock } from '../../src/system/system-clock.ts'
 import { defineCommand, LIST, requiredText, TEXT, toggle, withLists } from '../define-command.ts'
 import { configFlags } from '../config-flags.ts'
-import { UsageError } from '../errors.ts'
+import { setupFailed, UsageError } from '../errors.ts'
 import { print } from '../io.ts'
 import { afterInit, afterJoin } from '../setup/next-steps.ts'
 import type { SetupOptions } from '../setup/node-plan.ts'
@@ -127,8 +127,7 @@ function setupOptions(argv: {
 function settingUp<T>(work: Promise<T>): Promise<T> {
   return withProgress(() => 'the voters to respond', work).catch((error: unknown) => {
     if (error instanceof GrapevineError || systemErrorCode(error) === undefined) throw error
-    throw new GrapevineError(
-      'SETUP_FAILED',
+    throw setupFailed(
       `${errorMessage(error)}; check the path, its owner and the free space, and run the command again`,
     )
   })

@@ -1,5 +1,6 @@
 /** Compares a planned node with the voters that are running. A starting node applies its own checks, so these only fail earlier. */
 import { clusterConflict, GrapevineError } from '../../core/errors.ts'
+import { setupFailed } from '../errors.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import { votersOf } from '../../src/config/etcd-voters.ts'
 import { MemberDirectory } from '../../src/managed-etcd/member-directory.ts'
@@ -35,8 +36,7 @@ export async function checkJoin(token: ClusterToken, { config }: NodePlan, clock
           `the voter at ${url} belongs to a different cluster than the token; use that cluster's token, or list the current voters with --voters`,
         )
       if (name === 'client-certificate' || name === 'certificate-outdated')
-        throw new GrapevineError(
-          'SETUP_FAILED',
+        throw setupFailed(
           `a certificate was rejected on the connection to ${url}; check the clocks of both machines, and that voter's certificate`,
         )
     }

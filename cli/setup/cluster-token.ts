@@ -5,6 +5,7 @@
 import { hash, randomBytes, X509Certificate } from 'node:crypto'
 import { decodeText } from '../../core/decode-text.ts'
 import { GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { setupFailed } from '../errors.ts'
 import { readBounded } from '../../src/config/read-bounded.ts'
 import {
   createAuthority,
@@ -68,8 +69,7 @@ export async function readToken(file: string): Promise<ClusterToken> {
 /** Throws SETUP_FAILED if the clock is so far behind that new certificates would expire early, or at once. */
 export function checkClock({ authorities }: ClusterToken, nowMs: number): void {
   if (nowMs < new X509Certificate(authorities.etcd.cert).validFromDate.getTime())
-    throw new GrapevineError(
-      'SETUP_FAILED',
+    throw setupFailed(
       `the time here, ${new Date(nowMs).toISOString()}, is over a day before the token was created; set the clock`,
     )
 }

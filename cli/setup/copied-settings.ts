@@ -1,6 +1,6 @@
 /** `join --settings-from`: adapts the configuration of an existing node to a new machine. */
 import { join } from 'node:path'
-import { GrapevineError } from '../../core/errors.ts'
+import { setupFailed } from '../errors.ts'
 import { valueAt } from '../../src/config/config-keys.ts'
 import { invalidConfig, resolveConfig } from '../../src/config/load-config.ts'
 import type { NodeConfig } from '../../src/config/schema.ts'
@@ -34,8 +34,7 @@ export interface CopiedSettings {
 export async function readSettings(file: string, { cluster }: ClusterToken): Promise<SettingsSource> {
   const { config, origins, crossFaults } = await resolveConfig({ file, env: {}, flags: {} })
   if (config.node.cluster !== cluster || config.coordination.etcd.managed.voters.length === 0)
-    throw new GrapevineError(
-      'SETUP_FAILED',
+    throw setupFailed(
       `${file} does not belong to the cluster "${cluster}"; pass the node.yaml of one of its nodes to --settings-from`,
     )
   if (crossFaults.length > 0) throw invalidConfig(crossFaults)

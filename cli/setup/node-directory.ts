@@ -1,7 +1,8 @@
 import { existsSync, statSync } from 'node:fs'
 import { chmod, mkdir, open, readdir, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { GrapevineError } from '../../core/errors.ts'
+import type { GrapevineError } from '../../core/errors.ts'
+import { setupFailed } from '../errors.ts'
 import { lockDirectory } from '../dev/directory-lock.ts'
 import { CONFIG_FILE } from './node-files.ts'
 
@@ -59,7 +60,7 @@ export class NodeDirectory {
   }
 
   #refusal(reason: string): GrapevineError {
-    return new GrapevineError('SETUP_FAILED', `nothing was changed, because ${this.#path} ${reason}`)
+    return setupFailed(`nothing was changed, because ${this.#path} ${reason}`)
   }
 }
 
@@ -67,16 +68,14 @@ const PRIVATE_FILE = { mode: 0o600, flush: true }
 
 export async function whileLocked(dir: string, work: () => Promise<void>): Promise<void> {
   const lock = await lockDirectory(dir)
-  if (lock === undefined)
-    throw new GrapevineError('SETUP_FAILED', `another command is writing to ${dir}; wait for it`)
+  if (lock === undefined) throw setupFailed(`another command is writing to ${dir}; wait for it`)
   await work().finally(() => lock.release())
 }
 
 /** Throws SETUP_FAILED if root is about to write private files for the owner of `path`, as under sudo. */
 export function assertOwner(path: string): void {
   if (process.getuid?.() === 0 && existsSync(path) && statSync(path).uid !== 0)
-    throw new GrapevineError(
-      'SETUP_FAILED',
+    throw setupFailed(
       `run this command as the owner of ${path} (sudo -u USER), or the node could not read its files`,
     )
 }

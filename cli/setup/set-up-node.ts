@@ -2,13 +2,12 @@
 import { existsSync, lstatSync, realpathSync } from 'node:fs'
 import { access, constants, readFile, rm, stat } from 'node:fs/promises'
 import { basename, dirname, join, resolve, sep } from 'node:path'
-import { GrapevineError } from '../../core/errors.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import { tokenFingerprint } from '../../src/config/setting-fingerprints.ts'
 import { checkProgram } from '../../src/managed-etcd/etcd-program.ts'
 import { MemberDirectory } from '../../src/managed-etcd/member-directory.ts'
 import { INITIAL_TOKEN, tokenHistoryFile } from '../../src/node/data-dir.ts'
-import { say, UsageError } from '../errors.ts'
+import { setupFailed, say, UsageError } from '../errors.ts'
 import { assertNoCluster, checkJoin, USE_JOIN } from './cluster-checks.ts'
 import { checkClock, createToken, encodeToken, readToken, type ClusterToken } from './cluster-token.ts'
 import { assertOwner, createFile, createPrivateDirectory, NodeDirectory } from './node-directory.ts'
@@ -29,8 +28,7 @@ export async function initCluster(
   const created = { ...createToken(String(flags['node.cluster']).trim(), voters, clock.wallNow()), tlsNames }
   const resumed = directory.isUnfinished ? await interruptedToken(options, created) : undefined
   if (resumed === undefined && existsSync(tokenFile) && !isEmptyFile(tokenFile))
-    throw new GrapevineError(
-      'SETUP_FAILED',
+    throw setupFailed(
       `${tokenFile} already exists; ${USE_JOIN}. For a new cluster, choose another --token-file`,
     )
   const token = resumed ?? created
@@ -76,16 +74,10 @@ async function checkedPlan(token: ClusterToken, options: SetupOptions): Promise<
   for (const dir of [plan.dir, node.dataDir, dataDir]) {
     assertOwner(dir)
     if (isWithin(dir, options.tokenFile))
-      throw new GrapevineError(
-        'SETUP_FAILED',
-        `a node must not store the token; choose a --token-file outside ${dir}`,
-      )
+      throw setupFailed(`a node must not store the token; choose a --token-file outside ${dir}`)
   }
   if (isWithin(node.dataDir, plan.dir))
-    throw new GrapevineError(
-      'SETUP_FAILED',
-      `the data directory must not contain ${plan.dir}; choose another --node.dataDir`,
-    )
+    throw setupFailed(`the data directory must not contain ${plan.dir}; choose another --node.dataDir`)
   if (plan.isVoter) await checkProgram(program, 'pass --coordination.etcd.managed.program')
   return plan
 }
