@@ -13,7 +13,7 @@ import type {
 } from '../../core/ports/replication/store-replication.ts'
 import { BrokerNode } from '../../src/node/broker-node.ts'
 import { continuedTimeline } from '../../src/node/replication/promoted-replica.ts'
-import { ReplicaCleanup } from '../../src/node/replication/replica-cleanup.ts'
+import { startReplicaCleanup } from '../../src/node/replication/replica-cleanup.ts'
 import { LingeringStore } from '../../src/storage/lingering-store.ts'
 import { PacedStore } from '../../src/storage/paced-store.ts'
 import type { GuardedReplicaStores } from '../../src/storage/replication/guarded-replica-stores.ts'
@@ -154,7 +154,7 @@ export class SimBroker {
       const [{ places }, { coordinator }] = [options, this.broker]
       if (!world.deletesReplicas || !replication || !promotedReplicas || !places) return
       const ports = { store: guard, keys, clock, random, logger }
-      new ReplicaCleanup({ ...ports, nodeId, coordinator, replication, promotedReplicas, places })
+      startReplicaCleanup({ ...ports, nodeId, coordinator, replication, promotedReplicas, places })
     }
     this.transport = transport
     this.storeClient = storeClient

@@ -11,7 +11,6 @@ import { decodeIncarnation } from '../../../coordination/records/incarnation-rec
 import { isAtRevision, newNonce, resultOf } from '../../../coordination/store/store-calls.ts'
 import { errorMessage } from '../../../core/errors.ts'
 import type { NodeId } from '../../../core/ids.ts'
-import type { Timer } from '../../../core/ports/clock.ts'
 import { isReplicatedTo } from '../../../core/ports/membership.ts'
 import type { ReplicaStores } from '../../../core/ports/replication/replica-stores.ts'
 import type { Store } from '../../../core/ports/storage/store.ts'
@@ -38,41 +37,32 @@ export const DELETE_AFTER_MS = 600_000
 /** Applies while a shortage keeps this node drained, which the replica itself may cause. It ends before the next periodic check. */
 const HANDOVER_DELETE_AFTER_MS = CHECK_INTERVAL_MS / 2
 
-export class ReplicaCleanup {
-  readonly #context: ReplicaCleanupContext
+/** Call only after this node has joined the cluster. */
+export function startReplicaCleanup(context: ReplicaCleanupContext): { stop(): void } {
+  const { nodeId: self, clock, logger, coordinator, replication, places } = context
   /** When each replica was first found unneeded, by `Clock.now`. */
-  readonly #sinceMs = new Map<NodeId, number>()
-  readonly #checkTimer: Timer
-  readonly #shortageTimer: Timer
-  #isChecking = false
-
-  /** Call only after this node has joined the cluster. */
-  constructor(context: ReplicaCleanupContext) {
-    this.#context = context
-    this.#checkTimer = context.clock.repeat(CHECK_INTERVAL_MS, () => void this.#check())
-    this.#shortageTimer = context.clock.repeat(SHORTAGE_CHECK_INTERVAL_MS, () => {
-      if (context.replication.held().some(({ nodeId }) => this.#isUrgent(nodeId))) void this.#check()
-    })
-  }
-
-  stop(): void {
-    this.#checkTimer.cancel()
-    this.#shortageTimer.cancel()
-  }
+  const unneededSinceMs = new Map<NodeId, number>()
+  let isChecking = false
+  const timers = [
+    clock.repeat(CHECK_INTERVAL_MS, () => void check()),
+    clock.repeat(SHORTAGE_CHECK_INTERVAL_MS, () => {
+      if (replication.held().some(({ nodeId }) => isUrgent(nodeId))) void check()
+    }),
+  ]
+  return { stop: () => timers.forEach(timer => timer.cancel()) }
 
   /** Deletes the replicas that have been unneeded for the grace period. Never rejects. */
-  async #check(): Promise<void> {
-    if (this.#isChecking) return
-    this.#isChecking = true
-    const { clock, logger, places } = this.#context
+  async function check(): Promise<void> {
+    if (isChecking) return
+    isChecking = true
     try {
-      await removeLostReplicas(this.#context)
+      await removeLostReplicas(context)
       for (const nodeId of await places.list()) {
-        const sinceMs = this.#sinceMs.get(nodeId) ?? clock.now()
-        if (!this.#isUnneeded(nodeId)) this.#sinceMs.delete(nodeId)
-        else if (clock.now() - sinceMs < this.#graceMsOf(nodeId) && !this.#isUrgent(nodeId))
-          this.#sinceMs.set(nodeId, sinceMs)
-        else await this.#delete(nodeId)
+        const sinceMs = unneededSinceMs.get(nodeId) ?? clock.now()
+        if (!isUnneeded(nodeId)) unneededSinceMs.delete(nodeId)
+        else if (clock.now() - sinceMs < graceMsOf(nodeId) && !isUrgent(nodeId))
+          unneededSinceMs.set(nodeId, sinceMs)
+        else await remove(nodeId)
       }
     } catch (error) {
       logger.debug('cannot check for unneeded replicas; retrying later', {
@@ -80,43 +70,39 @@ export class ReplicaCleanup {
         reason: errorMessage(error),
       })
     }
-    this.#isChecking = false
+    isChecking = false
   }
 
-  #graceMsOf(owner: NodeId): number {
-    const { nodeId, coordinator } = this.#context
+  function graceMsOf(owner: NodeId): number {
     // A former member has had its grace. The period restarts with this process, so frequent restarts would otherwise keep every replica.
     if (coordinator.knownNodes.isRetired(owner) && !coordinator.knownNodes.retired.has(owner)) return 0
-    const self = coordinator.members.find(member => member.nodeId === nodeId)
-    return self?.isHandingOver === true ? HANDOVER_DELETE_AFTER_MS : DELETE_AFTER_MS
+    const own = coordinator.members.find(member => member.nodeId === self)
+    return own?.isHandingOver === true ? HANDOVER_DELETE_AFTER_MS : DELETE_AFTER_MS
   }
 
   /** True if this node is full and `owner` has an in-sync replica elsewhere, so that no grace period applies. */
-  #isUrgent(owner: NodeId): boolean {
-    const { nodeId, coordinator } = this.#context
-    if (coordinator.members.find(member => member.nodeId === nodeId)?.health === undefined) return false
+  function isUrgent(owner: NodeId): boolean {
+    if (coordinator.members.find(member => member.nodeId === self)?.health === undefined) return false
     const copy = coordinator.members.find(member => member.nodeId === owner)?.copy
-    return copy !== undefined && copy.behindSinceMs === undefined && this.#isUnneeded(owner)
+    return copy !== undefined && copy.behindSinceMs === undefined && isUnneeded(owner)
   }
 
   /** True if `owner` is retired, or is running and does not report this node as its replica host. */
-  #isUnneeded(owner: NodeId): boolean {
-    const { nodeId, coordinator } = this.#context
+  function isUnneeded(owner: NodeId): boolean {
     const member = coordinator.members.find(other => other.nodeId === owner)
     if (member === undefined) return coordinator.knownNodes.isRetired(owner)
-    return member.standIn === undefined && !isReplicatedTo(member, nodeId)
+    return member.standIn === undefined && !isReplicatedTo(member, self)
   }
 
-  async #delete(nodeId: NodeId): Promise<void> {
-    const { replication, places, logger } = this.#context
+  async function remove(nodeId: NodeId): Promise<void> {
     const replica = replication.held().find(held => held.nodeId === nodeId) ?? { nodeId, name: '', disk: '' }
-    if (!(await this.#isUnreferenced(replica))) return
+    if (!(await isUnreferenced(replica))) return
     const store = replication.release(replica)
     // Keep a replica that cannot be opened or has been promoted.
     if (store === undefined) return
-    const isGone = await places.empty(nodeId, store, () => this.#isUnreferenced(replica))
+    const isGone = await places.empty(nodeId, store, () => isUnreferenced(replica))
     if (!isGone) return
-    this.#sinceMs.delete(nodeId)
+    unneededSinceMs.delete(nodeId)
     logger.info(
       'deleted an unneeded replica: its node is no longer replicated here or has left permanently',
       { event: 'replica.deleted', of: nodeId },
@@ -127,15 +113,13 @@ export class ReplicaCleanup {
    * True if the replica record of `nodeId` is missing or lists none of this host, `name` and `disk`, or if `nodeId` is retired and this
    * call has cleared the record's replicas. Rejects with COORDINATION_UNAVAILABLE.
    */
-  async #isUnreferenced({ nodeId, name, disk }: HostedReplica): Promise<boolean> {
-    const { store, keys, random } = this.#context
+  async function isUnreferenced({ nodeId, name, disk }: HostedReplica): Promise<boolean> {
+    const { store, keys, random } = context
     const { entry } = await store.get(keys.replicaRecord(nodeId))
     if (entry === undefined) return true
     const record = decodeReplicaRecord(entry)
     if (record === undefined) return false
-    const isNamed = record.copies.some(
-      replica => replica.nodeId === this.#context.nodeId || replica.name === name,
-    )
+    const isNamed = record.copies.some(replica => replica.nodeId === self || replica.name === name)
     if (!isNamed && !record.disks.includes(disk)) return true
     const { entry: last } = await store.get(keys.incarnation(nodeId))
     if (last === undefined || decodeIncarnation(last, 1)?.isRetired !== true) return false

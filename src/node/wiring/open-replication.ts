@@ -10,7 +10,7 @@ import { LocalStoreReplication } from '../../storage/replication/local-store-rep
 import type { BrokerOptions } from '../broker-ports.ts'
 import type { Mesh } from '../mesh.ts'
 import { hostedReplicaMetrics } from '../metrics/replica-metrics.ts'
-import { ReplicaCleanup } from '../replication/replica-cleanup.ts'
+import { startReplicaCleanup } from '../replication/replica-cleanup.ts'
 import { watchSilentOwners } from '../replication/silent-owners.ts'
 import { GuardedReplicaStores } from '../../storage/replication/guarded-replica-stores.ts'
 import { LocalPromotedReplicas } from './promotion/local-promoted-replicas.ts'
@@ -78,7 +78,7 @@ export async function openReplication(
     promote: replica => children?.promote(replica) ?? new PromotedBroker(host, replica, ports),
     onSuperseded: reopen,
   })
-  let unneeded: ReplicaCleanup | undefined
+  let unneeded: ReturnType<typeof startReplicaCleanup> | undefined
   let replicasSetAside = 0
   const reportArchive = async ({ presence }: Coordinator): Promise<void> => {
     const before = replicasSetAside
@@ -99,7 +99,7 @@ export async function openReplication(
     begin: (coordinator: Coordinator): void => {
       const { nodeId, cluster } = options
       const keys = coordinationKeys(cluster)
-      unneeded = new ReplicaCleanup({
+      unneeded = startReplicaCleanup({
         ...ports,
         nodeId,
         keys,

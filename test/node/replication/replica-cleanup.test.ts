@@ -5,7 +5,7 @@ import { decodeReplicaRecord } from '../../../coordination/records/replica-recor
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import type { MemberReplica } from '../../../core/ports/membership.ts'
 import type { HostedReplica } from '../../../core/ports/replication/store-replication.ts'
-import { ReplicaCleanup } from '../../../src/node/replication/replica-cleanup.ts'
+import { startReplicaCleanup } from '../../../src/node/replication/replica-cleanup.ts'
 import { MemoryStore } from '../../../sim/ports/memory-store.ts'
 import { LEASE_TTL_MS, SimCluster, SimDisk, type SimNode } from '../../coordination/support/sim-cluster.ts'
 import { silentLogger } from '../../support/silent-logger.ts'
@@ -20,7 +20,7 @@ describe('A hosted replica', () => {
   let a: SimNode
   let b: SimNode
   let kept: HostedReplica[]
-  let unneeded: ReplicaCleanup
+  let unneeded: ReturnType<typeof startReplicaCleanup>
 
   beforeEach(async () => {
     cluster = new SimCluster()
@@ -30,7 +30,7 @@ describe('A hosted replica', () => {
     for (const { coordinator } of [a, b]) await cluster.settled(coordinator.ownership.verifyStored([]))
     kept = [{ nodeId: 'a', name: 'copy-1', disk: 'disk of the copy' }]
     const released = new Set<HostedReplica>()
-    unneeded = new ReplicaCleanup({
+    unneeded = startReplicaCleanup({
       ...{ nodeId: 'b', clock: cluster.clock, random: new SeededRandom(1), logger: silentLogger },
       ...{ store: b.store, keys: coordinationKeys('test'), coordinator: b.coordinator },
       replication: {
