@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { createHash, createHmac, pbkdf2Sync } from 'node:crypto'
 import fc from 'fast-check'
-import { ScramExchange } from '../../src/auth/scram/scram-exchange.ts'
+import { scramExchange } from '../../src/auth/scram/scram-exchange.ts'
 import { parseVerifier } from '../../src/auth/scram/scram-verifier.ts'
 import { ScramClient } from '../support/scram-client.ts'
 import { assertFailure, challengeOf, methodFor, stepOf, verifierOf } from './scram-attempt.ts'
@@ -36,13 +36,13 @@ function finalMessage(
   return `${withoutProof},p=${Buffer.from(proof).toString('base64')}`
 }
 
-describe('ScramExchange', () => {
+describe('scramExchange', () => {
   it('reproduces the example of RFC 7677', () => {
     const verifier = parseVerifier(
       'SCRAM-SHA-256$4096:W22ZaJ0SNY7soEsUEjb6gQ==$WG5d8oPm3OtcPnkdi4Uo7BkeZkBFzpcXkuLmtbsT4qY=:wfPLwcE6nTWhTAmQ7tl2KeoiWGPlZqQxSrmfPwDl2dU=',
     )
     assert(typeof verifier !== 'string')
-    const exchange = new ScramExchange('%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0', () => ({ verifier, isKnown: true }))
+    const exchange = scramExchange('%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0', () => ({ verifier, isKnown: true }))
     assert.equal(
       challengeOf(exchange, 'n,,n=user,r=rOprNGfwEbeRWgbNEkqO').toString(),
       'r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096',

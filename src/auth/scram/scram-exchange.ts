@@ -34,29 +34,26 @@ interface Challenge {
   readonly messages: string
 }
 
-export class ScramExchange implements AuthenticationExchange {
-  readonly #serverNonce: string
-  readonly #find: (username: string) => FoundVerifier
-  #state: 'new' | 'over' | Challenge = 'new'
-
-  /**
-   * `serverNonce` must be unpredictable, unique, and printable ASCII without commas. `find` receives a
-   * SASLprep-normalized name and must return a verifier for any name.
-   */
-  constructor(serverNonce: string, find: (username: string) => FoundVerifier) {
-    this.#serverNonce = serverNonce
-    this.#find = find
+/**
+ * `serverNonce` must be unpredictable, unique, and printable ASCII without commas. `find` receives a
+ * SASLprep-normalized name and must return a verifier for any name.
+ */
+export function scramExchange(
+  serverNonce: string,
+  find: (username: string) => FoundVerifier,
+): AuthenticationExchange {
+  let next: 'new' | 'over' | Challenge = 'new'
+  return {
+    step(data, done) {
+      const state = next
+      next = 'over'
+      if (state === 'over') return done(failure('the exchange is over'))
+      if (data === undefined) return done(failure('a SCRAM message is missing'))
+      done(state === 'new' ? challenge(data) : verify(state, data))
+    },
   }
 
-  step(data: Uint8Array | undefined, done: (outcome: AuthenticationOutcome) => void): void {
-    const state = this.#state
-    this.#state = 'over'
-    if (state === 'over') return done(failure('the exchange is over'))
-    if (data === undefined) return done(failure('a SCRAM message is missing'))
-    done(state === 'new' ? this.#challenge(data) : verify(state, data))
-  }
-
-  #challenge(data: Uint8Array): AuthenticationOutcome {
+  function challenge(data: Uint8Array): AuthenticationOutcome {
     const first = parseClientFirst(data)
     if (typeof first === 'string') return failure(first)
     const username = saslPrepared(first.username)
@@ -65,11 +62,11 @@ export class ScramExchange implements AuthenticationExchange {
     if (authorizationId !== undefined && saslPrepared(authorizationId) !== username) {
       return failure(`user ${inLog(username)} asks to act as ${inLog(authorizationId)}`)
     }
-    const found = this.#find(username)
+    const found = find(username)
     const { salt, iterations } = found.verifier
-    const nonce = first.nonce + this.#serverNonce
+    const nonce = first.nonce + serverNonce
     const serverFirst = `r=${nonce},s=${Buffer.from(salt).toString('base64')},i=${iterations}`
-    this.#state = { username, found, gs2Header, nonce, messages: `${bare},${serverFirst}` }
+    next = { username, found, gs2Header, nonce, messages: `${bare},${serverFirst}` }
     return { type: 'continue', data: Buffer.from(serverFirst) }
   }
 }

@@ -5,7 +5,7 @@ import type {
   AuthenticationMethod,
 } from '../../../core/ports/enhanced-authentication.ts'
 import type { Random } from '../../../core/ports/random.ts'
-import { ScramExchange, type FoundVerifier } from './scram-exchange.ts'
+import { scramExchange, type FoundVerifier } from './scram-exchange.ts'
 import {
   SCRAM_ITERATIONS_MIN,
   SCRAM_KEY_BYTES,
@@ -46,7 +46,7 @@ export class ScramSha256 implements AuthenticationMethod {
   /** Ignores the client id: any user may use any id. */
   begin(): AuthenticationExchange {
     const nonce = Buffer.from(this.#options.random.bytes(NONCE_BYTES)).toString('base64')
-    return new ScramExchange(nonce, username => this.#verifierOf(username))
+    return scramExchange(nonce, username => this.#verifierOf(username))
   }
 
   isProofValid(username: string, proof: unknown): boolean {
