@@ -29,30 +29,28 @@ interface FileReloadParts {
 export type ReloadFiles = () => Promise<ReloadResult>
 
 export function fileReloader(parts: FileReloadParts): ReloadFiles {
-  return oneAtATime(() => reload(parts))
-}
-
-async function reload(parts: FileReloadParts): Promise<ReloadResult> {
   const { configFile, loadAccess, certificates, tlsEngines, etcd, broker, logger } = parts
-  try {
-    const [policy, applyConfig, applyEtcd, ...applyCertificates] = await Promise.all([
-      loadAccess(),
-      configFile?.reload(),
-      etcd.reload(),
-      ...certificates.map(user => user.reload()),
-    ])
-    for (const apply of applyCertificates) apply()
-    tlsEngines.logChanges()
-    const reloaded = { ...applyConfig?.(), disconnected: broker.setAccess(policy) }
-    for (const key of applyEtcd()) reloaded.needsRestart = [...new Set(reloaded.needsRestart).add(key)]
-    parts.onReloaded()
-    logger.info('reloaded users, ACLs and certificates', { event: 'reload.complete', ...reloaded })
-    return reloaded
-  } catch (error) {
-    logger.error(
-      'reload failed; the previous limits, admin tokens, users, ACLs and certificates stay in effect',
-      { event: 'reload.failed', error: errorMessage(error) },
-    )
-    throw error
-  }
+  return oneAtATime(async () => {
+    try {
+      const [policy, applyConfig, applyEtcd, ...applyCertificates] = await Promise.all([
+        loadAccess(),
+        configFile?.reload(),
+        etcd.reload(),
+        ...certificates.map(user => user.reload()),
+      ])
+      for (const apply of applyCertificates) apply()
+      tlsEngines.logChanges()
+      const reloaded = { ...applyConfig?.(), disconnected: broker.setAccess(policy) }
+      for (const key of applyEtcd()) reloaded.needsRestart = [...new Set(reloaded.needsRestart).add(key)]
+      parts.onReloaded()
+      logger.info('reloaded users, ACLs and certificates', { event: 'reload.complete', ...reloaded })
+      return reloaded
+    } catch (error) {
+      logger.error(
+        'reload failed; the previous limits, admin tokens, users, ACLs and certificates stay in effect',
+        { event: 'reload.failed', error: errorMessage(error) },
+      )
+      throw error
+    }
+  })
 }
