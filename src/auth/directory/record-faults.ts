@@ -2,6 +2,7 @@
 import { isDynsecRule } from '../../../core/directory/dynsec-rule.ts'
 import { jsonBytes } from '../../../core/collections/batches.ts'
 import { errorMessage } from '../../../core/errors.ts'
+import { isString, listOf, where } from '../../../core/json-value.ts'
 import { directoryLimits, type RoleRecord, type UserRecord } from '../../../core/ports/directory.ts'
 import { ClientAcl } from '../client-acl.ts'
 import { parseStoredHash } from '../password-hash.ts'
@@ -9,6 +10,7 @@ import { dynsecRuleFault } from './dynsec-acl.ts'
 
 type Unchecked<Fields> = { readonly [Key in keyof Fields]?: unknown }
 
+const isTextList = listOf(where(isString, text => text !== ''))
 const RULE_FIELDS = ['permission', 'action', 'topic', 'topics', 'qos', 'retain']
 
 export function nameFault(name: string): string | undefined {
@@ -72,8 +74,4 @@ function sizeFault(record: object): string | undefined {
   const { recordBytes } = directoryLimits
   if (jsonBytes(record) <= recordBytes) return undefined
   return `the record is larger than ${recordBytes / 1024} KiB; split its rules over several roles`
-}
-
-function isTextList(value: unknown): value is string[] {
-  return Array.isArray(value) && value.every(item => typeof item === 'string' && item !== '')
 }
