@@ -61,6 +61,14 @@ export function clusterConflict(message: string): GrapevineError {
   return new GrapevineError('CLUSTER_CONFLICT', message)
 }
 
+export function backupFailed(message: string): GrapevineError {
+  return new GrapevineError('BACKUP_FAILED', message)
+}
+
+export function backupInvalid(message: string): GrapevineError {
+  return new GrapevineError('BACKUP_INVALID', message)
+}
+
 /** Returns the `code` of a thrown value, such as `EADDRINUSE`, or undefined if there is no string `code`. */
 export function systemErrorCode(error: unknown): string | undefined {
   if (typeof error !== 'object' || error === null || !('code' in error)) return undefined

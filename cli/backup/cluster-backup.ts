@@ -7,7 +7,7 @@
 import { mkdir, rm } from 'node:fs/promises'
 import { setTimeout as delay } from 'node:timers/promises'
 import { BACKUP_PAUSE_MS_MAX, SNAPSHOT_AGE_HEADER } from '../../core/backup-pause.ts'
-import { errorMessage, GrapevineError } from '../../core/errors.ts'
+import { backupFailed, errorMessage } from '../../core/errors.ts'
 import { isNodeId } from '../../core/ids.ts'
 import { statusOps, type ClusterStatusView } from '../../src/schemas/admin/status.ts'
 import { nodeFile, writeManifest, type Manifest } from '../../src/backup/manifest.ts'
@@ -43,7 +43,9 @@ export async function backUpCluster(
     Promise.all(cluster.members.map(member => locate(client, member, adminUrls))),
   )
   await mkdir(dir, { mode: 0o700 }).catch((error: unknown) => {
-    throw failed(`cannot create ${dir} (${errorMessage(error)}); name a new directory in an existing one`)
+    throw backupFailed(
+      `cannot create ${dir} (${errorMessage(error)}); name a new directory in an existing one`,
+    )
   })
   const abort = new AbortController()
   try {
@@ -52,7 +54,7 @@ export async function backUpCluster(
       takeSnapshots(sources, FIRST_PAUSE_MS, abort.signal),
     )
     if (incarnationsOf(await fetchStableCluster(client)) !== incarnationsOf(cluster))
-      throw failed('a node joined, left or restarted as the backup began; retry')
+      throw backupFailed('a node joined, left or restarted as the backup began; retry')
     const saved = await Promise.all(
       downloads.map(({ nodeId, body }) => saveBackup(body, nodeFile(dir, nodeId), onReceived)),
     )
@@ -78,7 +80,7 @@ async function fetchStableCluster(client: AdminClient): Promise<ClusterStatusVie
     ...(cluster.gone ?? []).map(({ nodeId }) => `${nodeId} is down`),
   ]
   if (obstacles.length === 0) return cluster
-  throw failed(
+  throw backupFailed(
     `the backup would be incomplete: ${obstacles.join(', ')}; retry when grapevine status shows all nodes ready, or back up single nodes without --all`,
   )
 }
@@ -93,10 +95,12 @@ async function locate(
   { nodeId, startedAtMs, self, adminUrl, adminUrls = [adminUrl] }: ClusterStatusView['members'][number],
   extraUrls: readonly string[],
 ): Promise<Source> {
-  if (!isNodeId(nodeId)) throw failed(`${JSON.stringify(nodeId)} is not a node id; check --admin`)
+  if (!isNodeId(nodeId)) throw backupFailed(`${JSON.stringify(nodeId)} is not a node id; check --admin`)
   if (self) return { nodeId, client: entry }
   if (adminUrl === '')
-    throw failed(`${nodeId} has no admin port to download its backup from; set its admin.enabled to true`)
+    throw backupFailed(
+      `${nodeId} has no admin port to download its backup from; set its admin.enabled to true`,
+    )
   const attempts = [...extraUrls, ...adminUrls].map(async url => {
     const client = entry.at(url)
     const own = (await client.call(statusOps.show)).cluster.members.find(member => member.self)
@@ -106,7 +110,7 @@ async function locate(
   })
   return Promise.any(attempts).catch((error: unknown) => {
     const reasons = (error as AggregateError).errors.map(reason => `\n  ${errorMessage(reason)}`)
-    throw failed(
+    throw backupFailed(
       `cannot reach the admin API of ${nodeId}; set its admin.host to a reachable address, or pass its URL with --admin-urls${reasons.join('')}`,
     )
   })
@@ -136,8 +140,4 @@ async function takeSnapshots(
   attempt.abort()
   await delay(RETRY_DELAY_MS)
   return takeSnapshots(sources, pauseMs * 2, signal)
-}
-
-function failed(message: string): GrapevineError {
-  return new GrapevineError('BACKUP_FAILED', message)
 }

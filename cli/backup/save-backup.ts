@@ -1,7 +1,7 @@
 import { createWriteStream } from 'node:fs'
 import { rename, rm } from 'node:fs/promises'
 import { pipeline } from 'node:stream/promises'
-import { errorMessage, GrapevineError } from '../../core/errors.ts'
+import { backupFailed, errorMessage } from '../../core/errors.ts'
 import { verifyBackup } from '../../src/backup/backup-file.ts'
 import { withProgress } from '../waiting.ts'
 
@@ -38,8 +38,7 @@ export async function saveBackup(
     return { nodeId, file, workers: members.length, takenAtMs, rows, bytes }
   } catch (error) {
     await rm(partial, { force: true }).catch(() => undefined)
-    throw new GrapevineError(
-      'BACKUP_FAILED',
+    throw backupFailed(
       `${file} was not saved (${errorMessage(error)}); check its directory, the free disk space and the log of the node, then retry`,
     )
   }

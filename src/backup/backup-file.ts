@@ -13,7 +13,7 @@ import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { pipeline } from 'node:stream'
 import { createGunzip } from 'node:zlib'
-import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { backupInvalid, errorMessage, systemErrorCode } from '../../core/errors.ts'
 import { isNodeIdValue, type NodeId, type DataDirIdentity } from '../../core/ids.ts'
 import { isInteger, isString, listOf, objectOf, oneOf, where } from '../../core/json-value.ts'
 import type { StorePage } from '../../core/ports/storage/store.ts'
@@ -132,26 +132,28 @@ export interface BackupReader {
 
 export async function openBackup(file: string): Promise<BackupReader> {
   const { size } = await stat(file).catch((error: unknown) => {
-    throw invalid(`cannot read ${file} (${systemErrorCode(error) ?? errorMessage(error)}); check the path`)
+    throw backupInvalid(
+      `cannot read ${file} (${systemErrorCode(error) ?? errorMessage(error)}); check the path`,
+    )
   })
   const input = createReadStream(file)
   // The callback ignores errors, because they surface when the frames are read.
   const frames = new FrameReader(pipeline(input, createGunzip({ chunkSize: 256 * 1024 }), () => undefined))
   const damaged = (error: unknown): never => {
-    throw invalid(`${file} is truncated or corrupt (${errorMessage(error)}); use another backup`)
+    throw backupInvalid(`${file} is truncated or corrupt (${errorMessage(error)}); use another backup`)
   }
   try {
     const line = await frames.bytes(FIRST_LINE.length).then(String, (error: unknown) => {
       const code = systemErrorCode(error)
-      if (code?.startsWith('E') === true) throw invalid(`cannot read ${file} (${code}); check the path`)
+      if (code?.startsWith('E') === true) throw backupInvalid(`cannot read ${file} (${code}); check the path`)
       return code === 'Z_BUF_ERROR' ? damaged(error) : ''
     })
     if (!line.startsWith(SIGNATURE))
-      throw invalid(
+      throw backupInvalid(
         `${file} is not a Grapevine backup, or is corrupt; create one with: grapevine backup FILE`,
       )
     if (line !== FIRST_LINE)
-      throw invalid(`${file} was written by a newer Grapevine; restore it with that version`)
+      throw backupInvalid(`${file} was written by a newer Grapevine; restore it with that version`)
     return {
       header: await frames.frame().then(decodeHeader).catch(damaged),
       get share() {
@@ -185,8 +187,4 @@ function decodeHeader(json: Buffer): BackupHeader {
   const header = JSON.parse(String(json)) as BackupHeader
   if (!isHeader(header)) throw new Error('the header is malformed')
   return header
-}
-
-function invalid(message: string): GrapevineError {
-  return new GrapevineError('BACKUP_INVALID', message)
 }

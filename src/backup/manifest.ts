@@ -1,7 +1,7 @@
 /** A cluster backup is a directory with one backup file per node and this manifest, which is written last. */
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { backupInvalid, errorMessage, systemErrorCode } from '../../core/errors.ts'
 import { isNodeIdValue } from '../../core/ids.ts'
 import { isInteger, listOf, objectOf, type Fields } from '../../core/json-value.ts'
 
@@ -35,8 +35,7 @@ export async function readManifest(dir: string): Promise<Manifest> {
     if (!isNodeList(manifest['nodes'])) throw new Error('malformed list of nodes')
     return manifest as unknown as Manifest
   } catch (error) {
-    throw new GrapevineError(
-      'BACKUP_INVALID',
+    throw backupInvalid(
       `${dir} is not a complete cluster backup: cannot read its ${MANIFEST_FILE} (${systemErrorCode(error) ?? errorMessage(error)}); ` +
         'use a directory written by grapevine backup --all, or name the file of one node',
     )

@@ -10,7 +10,7 @@ import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { packageVersion } from '../config/package-version.ts'
 import type { NodeConfig } from '../config/schema.ts'
 import { pause } from '../../core/backoff.ts'
-import { errorMessage, GrapevineError } from '../../core/errors.ts'
+import { backupFailed, errorMessage } from '../../core/errors.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
@@ -65,10 +65,7 @@ export class NodeBackup {
   /** Implements `Recovery.backup`. Only the first worker may call it. */
   async take(pauseMs: number): Promise<{ bytes: Readable; snapshotAgeMs: number }> {
     if (this.#isRunning)
-      throw new GrapevineError(
-        'BACKUP_FAILED',
-        'another backup of this node is running; retry when it has finished',
-      )
+      throw backupFailed('another backup of this node is running; retry when it has finished')
     const { config, coordinationStore, clock, logger } = this.#context
     this.#isRunning = true
     const snapshots: WorkerSnapshot[] = []
@@ -113,8 +110,7 @@ export class NodeBackup {
     const { config } = this.#context
     const sockets = this.#sockets
     if ((await workerIndices(config.node.dataDir)).some(index => index >= this.#workerCount))
-      throw new GrapevineError(
-        'BACKUP_FAILED',
+      throw backupFailed(
         'node.workers was reduced and a former worker still has sessions; retry when the node logs that it was removed',
       )
     const outcomes = await Promise.allSettled(

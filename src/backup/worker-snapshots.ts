@@ -8,7 +8,7 @@ import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
 import { pipeline } from 'node:stream/promises'
 import { BACKUP_PAUSE_MS_MAX } from '../../core/backup-pause.ts'
-import { errorMessage, GrapevineError } from '../../core/errors.ts'
+import { backupFailed, errorMessage } from '../../core/errors.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { SocketDirectory } from '../mesh/socket-directory.ts'
 import type { StoreSnapshot } from '../storage/level-store.ts'
@@ -59,8 +59,7 @@ export async function fetchSnapshot(directory: SocketDirectory, index: number): 
   const frames = new FrameReader(socket)
   const failed = (error: unknown): never => {
     socket.destroy()
-    throw new GrapevineError(
-      'BACKUP_FAILED',
+    throw backupFailed(
       `worker ${index} did not provide its snapshot (${errorMessage(error)}); check that it is ready, and has logged no overload or damage, then retry`,
     )
   }

@@ -1,7 +1,7 @@
 /** Restores one node from the directory of a cluster backup, or leaves one out. */
 import { readPendingRestores, removePendingRestore } from '../../coordination/members/pending-restores.ts'
 import { coordinationKeys } from '../../coordination/records/keys.ts'
-import { clusterConflict, GrapevineError } from '../../core/errors.ts'
+import { backupInvalid, clusterConflict, GrapevineError } from '../../core/errors.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { openBackup } from '../backup/backup-file.ts'
 import { nodeFile, readManifest } from '../backup/manifest.ts'
@@ -19,18 +19,14 @@ export async function restoreFromDirectory(
   const { nodes } = await readManifest(dir)
   const own = nodes.length === 1 ? nodes[0] : nodes.find(({ nodeId }) => nodeId === config.node.id)
   if (own === undefined)
-    throw new GrapevineError(
-      'BACKUP_INVALID',
+    throw backupInvalid(
       `${dir} has no backup of ${config.node.id}; set node.id to one of ${nodes.map(({ nodeId }) => nodeId).join(', ')}. A new node needs no restore`,
     )
   const file = nodeFile(dir, own.nodeId)
   const backup = await openBackup(file)
   backup.close()
   if (backup.header.node !== own.nodeId || backup.header.takenAtMs !== own.takenAtMs)
-    throw new GrapevineError(
-      'BACKUP_INVALID',
-      `${file} is not the file that the manifest lists; copy the directory again`,
-    )
+    throw backupInvalid(`${file} is not the file that the manifest lists; copy the directory again`)
   return restore(file, config, { ...options, clusterNodes: nodes })
 }
 

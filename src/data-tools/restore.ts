@@ -16,7 +16,7 @@ import {
 import { coordinationKeys } from '../../coordination/records/keys.ts'
 import type { ConnectorDefinition } from '../../core/ports/queues.ts'
 import type { NodeConfig } from '../config/schema.ts'
-import { clusterConflict, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { backupInvalid, clusterConflict, GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { StorePage } from '../../core/ports/storage/store.ts'
@@ -136,8 +136,7 @@ async function joinClusterRestore(
   const expected = (await readPendingRestores(context)).find(({ nodeId }) => nodeId === id)
   if (expected === undefined) return false
   if (nodes.some(({ nodeId, takenAtMs }) => nodeId === id && takenAtMs !== expected.takenAtMs))
-    throw new GrapevineError(
-      'BACKUP_INVALID',
+    throw backupInvalid(
       `the cluster is being restored from another backup, of ${new Date(expected.takenAtMs).toISOString()}; use that directory, or name this node's file to mix the two`,
     )
   return true
@@ -203,8 +202,7 @@ function assertSameNode(file: string, header: BackupHeader, { node, coordination
       saved === 'embedded' && configured === 'etcd'
         ? '; afterwards, grapevine migrate converts it for etcd'
         : ''
-    throw new GrapevineError(
-      'BACKUP_INVALID',
+    throw backupInvalid(
       `${file} is the backup of a node with ${key} "${saved}", but the configuration has "${configured}"; use that node's configuration${hint}`,
     )
   }

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import { GrapevineError } from '../../../core/errors.ts'
+import { backupFailed } from '../../../core/errors.ts'
 import { counted } from '../../../core/plural.ts'
 import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { backUpCluster } from '../../backup/cluster-backup.ts'
@@ -27,8 +27,7 @@ export const backupCommand = defineCommand({
       }),
   handler: async (argv): Promise<void> => {
     if (!argv.all && argv['admin-urls'] !== undefined) throw new UsageError('--admin-urls requires --all')
-    if (existsSync(argv.file))
-      throw new GrapevineError('BACKUP_FAILED', `${argv.file} already exists; choose another name`)
+    if (existsSync(argv.file)) throw backupFailed(`${argv.file} already exists; choose another name`)
     await (argv.all ? saveCluster(argv) : saveNode(argv))
   },
 })
