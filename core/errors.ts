@@ -69,6 +69,14 @@ export function backupInvalid(message: string): GrapevineError {
   return new GrapevineError('BACKUP_INVALID', message)
 }
 
+export function configError(message: string): GrapevineError {
+  return new GrapevineError('CONFIG_INVALID', message)
+}
+
+export function foreignDataDir(message: string): GrapevineError {
+  return new GrapevineError('DATA_DIR_FOREIGN', message)
+}
+
 /** Returns the `code` of a thrown value, such as `EADDRINUSE`, or undefined if there is no string `code`. */
 export function systemErrorCode(error: unknown): string | undefined {
   if (typeof error !== 'object' || error === null || !('code' in error)) return undefined

@@ -1,7 +1,7 @@
 /** The commands for a managed etcd. They load their code on demand, since it includes gRPC. */
 import { resolve } from 'node:path'
 import type { Argv, CommandModule } from 'yargs'
-import { GrapevineError } from '../../core/errors.ts'
+import { configError } from '../../core/errors.ts'
 import { counted } from '../../core/plural.ts'
 import { votersOf } from '../../src/config/etcd-voters.ts'
 import { loadConfig } from '../../src/config/load-config.ts'
@@ -165,8 +165,7 @@ function addConfigOptions<T>(yargs: Argv<T>): Argv<T & ConfigArguments> {
 async function managedConfig(argv: ConfigArguments): Promise<NodeConfig> {
   const { config } = await withStoredNodeId(await loadConfig(configSources(argv.config, argv)))
   if (config.coordination.etcd.managed.voters.length > 0) return config
-  throw new GrapevineError(
-    'CONFIG_INVALID',
+  throw configError(
     "coordination.etcd.managed.voters: is not set, so etcd is not managed; pass the node's configuration with --config",
   )
 }

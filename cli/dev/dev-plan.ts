@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import { collide, labelOf, listenAddresses, type ListenAddress } from '../../src/config/listen-addresses.ts'
 import type { NodeConfig } from '../../src/config/schema.ts'
 import { connectorSchema } from '../../src/connectors/types/connector-types.ts'
-import { GrapevineError } from '../../core/errors.ts'
+import { configError } from '../../core/errors.ts'
 
 const PORT_MAX = 65_535
 
@@ -66,11 +66,7 @@ export function planNodes(common: NodeConfig, count: number, root: string): read
       earlier.push({ name, address })
     }
   }
-  if (faults.length > 0)
-    throw new GrapevineError(
-      'CONFIG_INVALID',
-      [`the ports of ${count} nodes do not fit:`, ...faults].join('\n'),
-    )
+  if (faults.length > 0) throw configError([`the ports of ${count} nodes do not fit:`, ...faults].join('\n'))
   return nodes
 }
 

@@ -1,5 +1,5 @@
 import { mkdir, readdir } from 'node:fs/promises'
-import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { errorMessage, foreignDataDir, GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import { readMarker, removeMarkedDir, writeMarker } from '../../src/node/data-dir.ts'
 import { lockDirectory, type DirectoryLock } from './directory-lock.ts'
 
@@ -45,5 +45,5 @@ export async function claimDevRoot(path: string, coordination: string, fresh: bo
 }
 
 function foreign(what: string): GrapevineError {
-  return new GrapevineError('DATA_DIR_FOREIGN', `${what}; choose another with --data-dir, or move it away`)
+  return foreignDataDir(`${what}; choose another with --data-dir, or move it away`)
 }

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { GrapevineError } from '../../core/errors.ts'
+import { configError, type GrapevineError } from '../../core/errors.ts'
 import { counted } from '../../core/plural.ts'
 import { EMPTY_SECTION, readConfigFile } from './sources/config-file.ts'
 import { configKeys, spellingsOf, valueAt, type ConfigKey } from './config-keys.ts'
@@ -132,7 +132,7 @@ export async function overriddenKeys(
 
 export function invalidConfig(faults: readonly string[]): GrapevineError {
   const title = `the configuration has ${counted(faults.length, 'error')}:`
-  return new GrapevineError('CONFIG_INVALID', [title, ...faults].join('\n  '))
+  return configError([title, ...faults].join('\n  '))
 }
 
 function describeCross({ path, message }: ConfigFault, origins: ReadonlyMap<string, string>): string {

@@ -1,4 +1,4 @@
-import { GrapevineError } from '../../core/errors.ts'
+import { configError } from '../../core/errors.ts'
 import { crossFieldFaults } from './cross-field-rules.ts'
 import { addFormerNames, withCurrentNames, type FormerConfig, type FormerInput } from './renamed-keys.ts'
 import { configSchema, type NodeConfig, type NodeConfigInput } from './schema.ts'
@@ -19,8 +19,7 @@ export function parseConfig(input: ConfigInput): ParsedConfig {
   if (error === undefined)
     for (const { path, message } of crossFieldFaults(config, false)) report(path, message)
   else for (const { path, message } of error.issues) report(path.join('.'), message)
-  if (faults.length > 0)
-    throw new GrapevineError('CONFIG_INVALID', ['the configuration has errors:', ...faults].join('\n  '))
+  if (faults.length > 0) throw configError(['the configuration has errors:', ...faults].join('\n  '))
   addFormerNames(config)
   return config as ParsedConfig
 }

@@ -1,7 +1,7 @@
 /** Restores one node from the directory of a cluster backup, or leaves one out. */
 import { readPendingRestores, removePendingRestore } from '../../coordination/members/pending-restores.ts'
 import { coordinationKeys } from '../../coordination/records/keys.ts'
-import { backupInvalid, clusterConflict, GrapevineError } from '../../core/errors.ts'
+import { backupInvalid, clusterConflict, configError } from '../../core/errors.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { openBackup } from '../backup/backup-file.ts'
 import { nodeFile, readManifest } from '../backup/manifest.ts'
@@ -33,10 +33,7 @@ export async function restoreFromDirectory(
 /** Lets the cluster start without restoring `nodeId`, and returns the nodes that remain. Throws CLUSTER_CONFLICT unless it is pending. */
 export async function skipRestore(nodeId: string, config: NodeConfig, logger: Logger): Promise<string[]> {
   if (config.coordination.store !== 'etcd')
-    throw new GrapevineError(
-      'CONFIG_INVALID',
-      "--skip needs coordination.store: etcd; pass a node's configuration with --config",
-    )
+    throw configError("--skip needs coordination.store: etcd; pass a node's configuration with --config")
   const etcd = await connectEtcd(config, systemPorts(logger))
   try {
     const cluster = { store: etcd.coordinationStore, keys: coordinationKeys(config.node.cluster) }

@@ -1,5 +1,5 @@
 import { coordinationKeys } from '../../coordination/records/keys.ts'
-import { clusterConflict, GrapevineError } from '../../core/errors.ts'
+import { clusterConflict, configError } from '../../core/errors.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { importSettings, planSettings, readSettings, type SettingsPlan } from '../backup/cluster-settings.ts'
 import type { NodeConfig } from '../config/schema.ts'
@@ -14,10 +14,7 @@ import { systemPorts } from '../system/system-ports.ts'
 export async function copySettings(from: NodeConfig, to: NodeConfig, logger: Logger): Promise<SettingsPlan> {
   const { cluster } = to.node
   if (from.node.cluster !== cluster || [from, to].some(({ coordination }) => coordination.store !== 'etcd'))
-    throw new GrapevineError(
-      'CONFIG_INVALID',
-      'both configurations must have coordination.store: etcd, and the same node.cluster',
-    )
+    throw configError('both configurations must have coordination.store: etcd, and the same node.cluster')
   const closers = new Closers(logger)
   const connect = async (config: NodeConfig) => {
     const etcd = await connectEtcd(config, systemPorts(logger))

@@ -9,7 +9,13 @@ import { dirname, join, resolve } from 'node:path'
 import { coordinationKeys, type CoordinationKeys } from '../../coordination/records/keys.ts'
 import { decodeMode } from '../../coordination/records/mode-record.ts'
 import type { NodeConfig } from '../config/schema.ts'
-import { clusterConflict, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import {
+  clusterConflict,
+  configError,
+  foreignDataDir,
+  GrapevineError,
+  systemErrorCode,
+} from '../../core/errors.ts'
 import type { BasePorts } from '../../core/ports/base-ports.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { Store, StorePage } from '../../core/ports/storage/store.ts'
@@ -41,14 +47,12 @@ export async function migrate(
 ): Promise<ImportReport | undefined> {
   const { cluster, id, dataDir } = config.node
   if (config.coordination.store !== 'etcd')
-    throw new GrapevineError(
-      'CONFIG_INVALID',
+    throw configError(
       'coordination.store: migrate needs the configuration that the node will use afterwards; set it to etcd, and set coordination.etcd.endpoints',
     )
   const marker = await readMarker(dataDir)
   if (marker?.['node'] === undefined)
-    throw new GrapevineError(
-      'DATA_DIR_FOREIGN',
+    throw foreignDataDir(
       `${resolve(dataDir)} is not the data directory of a node, so there is nothing to migrate; check node.dataDir`,
     )
   const isPending = marker['coordination'] === 'embedded' || marker['coordination'] === 'migrating'

@@ -16,7 +16,7 @@ import {
 import { coordinationKeys } from '../../coordination/records/keys.ts'
 import type { ConnectorDefinition } from '../../core/ports/queues.ts'
 import type { NodeConfig } from '../config/schema.ts'
-import { backupInvalid, clusterConflict, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { backupInvalid, clusterConflict, foreignDataDir, systemErrorCode } from '../../core/errors.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { StorePage } from '../../core/ports/storage/store.ts'
@@ -156,8 +156,7 @@ async function prepareTarget(config: NodeConfig, clock: Clock): Promise<void> {
     await clear(config.node)
   }
   if ((await readMarker(dataDir)) !== undefined || (await contentsOf(dataDir)).length > 0)
-    throw new GrapevineError(
-      'DATA_DIR_FOREIGN',
+    throw foreignDataDir(
       `${resolve(dataDir)} is not empty, and a restore overwrites nothing; move it away, or choose another directory with --node.dataDir`,
     )
   await writeMarker(dataDir, { cluster, node: id, coordination: 'restoring', id: randomUUID() })

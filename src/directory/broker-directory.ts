@@ -3,7 +3,7 @@ import { ClusterDirectory } from '../../coordination/directory/cluster-directory
 import type { CoordinationContext } from '../../coordination/coordination-context.ts'
 import type { DirectoryCache } from '../../coordination/directory/directory-cache.ts'
 import { decodeMember, withoutPending } from '../../coordination/records/member-record.ts'
-import { GrapevineError } from '../../core/errors.ts'
+import { configError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { DirectoryNotice, MemberSequence } from '../../core/ports/operator/users.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
@@ -138,8 +138,7 @@ export class BrokerDirectory implements Feature {
     const { cache, tenants, isEnabled } = this.#users
     await this.records.follower.start()
     if (tenants.active.size > 0 && !isEnabled)
-      throw new GrapevineError(
-        'CONFIG_INVALID',
+      throw configError(
         'the cluster has tenants, which this node would not isolate; set auth.directory and auth.tenants',
       )
     this.census.start((member, sessions) => this.requests.ask(member, 'census', { sessions }))

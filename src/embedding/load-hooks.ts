@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { pathToFileURL } from 'node:url'
-import { errorMessage, GrapevineError } from '../../core/errors.ts'
+import { configError, errorMessage, GrapevineError } from '../../core/errors.ts'
 import { webhookEvents } from '../../core/ports/operator/node-events.ts'
 import { publishFilter } from '../rules/pipeline/rule-schema.ts'
 import type { Hooks } from './hooks-api.ts'
@@ -27,7 +27,7 @@ export async function importHooks(file: string): Promise<{ readonly hooks: Hooks
 /** Throws CONFIG_INVALID. An unknown key is an error, because a misspelled `authorize` would otherwise allow everything. */
 export function checkHooks(hooks: Hooks): void {
   const refuse = (fault: string): never => {
-    throw new GrapevineError('CONFIG_INVALID', `hooks: ${fault}`)
+    throw configError(`hooks: ${fault}`)
   }
   for (const [key, value] of Object.entries(hooks)) {
     if (!KEYS.includes(key)) refuse(`unknown key ${key}; valid keys are ${KEYS.join(', ')}`)

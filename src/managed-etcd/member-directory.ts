@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import { access, constants, mkdir, open, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { parseRecord } from '../../coordination/records/json-record.ts'
-import { errorMessage, GrapevineError } from '../../core/errors.ts'
+import { errorMessage, foreignDataDir, GrapevineError } from '../../core/errors.ts'
 import type { NodeConfig } from '../config/schema.ts'
 import { MANAGED_ETCD_DIR } from '../../core/managed-etcd-dir.ts'
 
@@ -61,8 +61,7 @@ export class MemberDirectory {
     if (text === undefined) return {}
     const identity = parseRecord(Buffer.from(text))
     if (identity?.['nodeId'] === this.#nodeId) return identity
-    throw new GrapevineError(
-      'DATA_DIR_FOREIGN',
+    throw foreignDataDir(
       `${join(this.#path, IDENTITY_FILE)} is corrupt or belongs to a node other than ${this.#nodeId}; correct node.id, or move that directory away`,
     )
   }

@@ -1,7 +1,7 @@
 /** The `grapevine etcd` commands that inspect or change the membership. They work whether or not the node is running. */
 import type { EtcdAdmin } from '../../coordination/etcd/etcd-admin.ts'
 import { faultReason, NEEDS_OPERATOR } from '../../coordination/etcd/etcd-faults.ts'
-import { clusterConflict, GrapevineError } from '../../core/errors.ts'
+import { clusterConflict, configError, GrapevineError } from '../../core/errors.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import { votersOf, type Voter } from '../config/etcd-voters.ts'
 import type { NodeConfig } from '../config/schema.ts'
@@ -75,8 +75,7 @@ export function removeMember(config: NodeConfig, nodeId: string, clock: Clock): 
 export function ownVoter({ node, coordination: { etcd } }: NodeConfig): Voter {
   const self = votersOf(etcd).find(({ nodeId }) => nodeId === node.id)
   if (self !== undefined) return self
-  throw new GrapevineError(
-    'CONFIG_INVALID',
+  throw configError(
     `node.id: ${node.id} is not in coordination.etcd.managed.voters; run this command on a voter, with that node's configuration`,
   )
 }

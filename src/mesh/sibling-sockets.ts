@@ -6,7 +6,7 @@
  */
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { once } from 'node:events'
-import { errorMessage, GrapevineError } from '../../core/errors.ts'
+import { configError, errorMessage, GrapevineError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import { limits } from '../../core/limits.ts'
@@ -66,8 +66,7 @@ export class SiblingSockets implements PeerRoute {
     clock: Clock,
   ): Promise<SiblingSockets> {
     if (secret.length < SECRET_LENGTH_MIN) {
-      throw new GrapevineError(
-        'CONFIG_INVALID',
+      throw configError(
         `the shared secret of this machine's nodes has ${secret.length} characters and could be guessed: use at least ${SECRET_LENGTH_MIN} random characters`,
       )
     }

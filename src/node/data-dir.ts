@@ -2,7 +2,7 @@ import { hash, randomUUID } from 'node:crypto'
 import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { join, resolve } from 'node:path'
-import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { errorMessage, foreignDataDir, GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import type { NoteFile } from '../../core/ports/note-file.ts'
 import type { NodeId, DataDirIdentity } from '../../core/ids.ts'
 import { tryParseJson } from '../../core/json-value.ts'
@@ -36,14 +36,12 @@ export async function readMarker(dir: string): Promise<Record<string, unknown> |
   if (text === undefined || text === '') return undefined
   const content = tryParseJson(text)
   if (typeof content !== 'object' || content === null || !('format' in content)) {
-    throw new GrapevineError(
-      'DATA_DIR_FOREIGN',
+    throw foreignDataDir(
       `${join(resolve(dir), MARKER_FILE)} is not a valid Grapevine marker file; move the directory away or choose another one`,
     )
   }
   if (content.format !== FORMAT) {
-    throw new GrapevineError(
-      'DATA_DIR_FOREIGN',
+    throw foreignDataDir(
       `${resolve(dir)} was written by a newer Grapevine (format ${String(content.format)}); upgrade, or choose another directory`,
     )
   }
@@ -58,8 +56,7 @@ export async function claimDataDir(dir: string, identity: DataDirIdentity): Prom
   const marker = await readMarker(dir)
   if (marker === undefined) {
     if ((await contentsOf(dir)).length > 0) {
-      throw new GrapevineError(
-        'DATA_DIR_FOREIGN',
+      throw foreignDataDir(
         `${resolve(dir)} is not empty and not a Grapevine data directory; choose another with --node.dataDir`,
       )
     }
@@ -78,15 +75,13 @@ export function assertMarkerMatches(
   const { coordination } = marker
   if (coordination === 'migrating' || coordination === 'restoring') {
     const command = coordination === 'migrating' ? 'migrate' : 'restore'
-    throw new GrapevineError(
-      'DATA_DIR_FOREIGN',
+    throw foreignDataDir(
       `"grapevine ${command}" has not finished with ${resolve(dir)}; if it was interrupted, run it again`,
     )
   }
   for (const key of ['cluster', 'node', 'coordination'] as const) {
     if (marker[key] === identity[key]) continue
-    throw new GrapevineError(
-      'DATA_DIR_FOREIGN',
+    throw foreignDataDir(
       `${resolve(dir)} belongs to ${key} "${String(marker[key])}", this node has ${key} "${identity[key]}"; ` +
         (key === 'coordination' && coordination === 'embedded'
           ? 'to convert it with all its data, run: grapevine migrate --config FILE'
@@ -233,8 +228,7 @@ export async function removeMarkedDir(dir: string): Promise<void> {
   const entries = await unlessMissing(dir, readdir(dir))
   if (entries === undefined || entries.length === 0) return
   if ((await readMarker(dir)) === undefined) {
-    throw new GrapevineError(
-      'DATA_DIR_FOREIGN',
+    throw foreignDataDir(
       `${resolve(dir)} has no ${MARKER_FILE}, so it was not deleted; delete it manually if it is no longer needed`,
     )
   }

@@ -1,5 +1,5 @@
 import { type Machine, WORKER_BYTES_MIN, workersInMemory } from '../config/worker-count.ts'
-import { GrapevineError } from '../../core/errors.ts'
+import { configError } from '../../core/errors.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { RAISE_FILE_LIMIT_HINT } from '../listeners/open-files.ts'
 
@@ -17,14 +17,12 @@ export function checkWorkerResources(
   const { cores, memoryBytes, filesMax } = machine
   const mib = (bytes: number): string => `${Math.floor(bytes / 2 ** 20)} MiB`
   if (count > workersInMemory(machine))
-    throw new GrapevineError(
-      'CONFIG_INVALID',
+    throw configError(
       `node.workers: ${count} workers need at least ${mib(count * WORKER_BYTES_MIN)} of memory, but the node has ${mib(memoryBytes)}; set ${workersInMemory(machine)} or auto, or give the node more memory`,
     )
   const files = OWN_FILES + count * FILES_PER_WORKER
   if (files > filesMax)
-    throw new GrapevineError(
-      'CONFIG_INVALID',
+    throw configError(
       `node.workers: each of ${count} workers needs at least ${files} open files, but the limit is ${filesMax}; use fewer workers, or ${RAISE_FILE_LIMIT_HINT}`,
     )
   if (count > cores)

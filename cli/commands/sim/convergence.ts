@@ -2,7 +2,7 @@ import { setFlagsFromString } from 'node:v8'
 import { readFile, writeFile } from 'node:fs/promises'
 import { availableParallelism } from 'node:os'
 import { resolve } from 'node:path'
-import { GrapevineError } from '../../../core/errors.ts'
+import { configError } from '../../../core/errors.ts'
 import type { Software } from '../../../sim/convergence/experiment.ts'
 import { packageVersion } from '../../../src/config/package-version.ts'
 import { defineCommand, TEXT } from '../../define-command.ts'
@@ -75,7 +75,7 @@ export const convergenceCommand = defineCommand({
 
 async function checkOutputs(csv: string | undefined, html: string | undefined): Promise<void> {
   if (csv !== undefined && html !== undefined && resolve(csv) === resolve(html))
-    throw new GrapevineError('CONFIG_INVALID', `--csv and --html both name ${csv}; use two files`)
+    throw configError(`--csv and --html both name ${csv}; use two files`)
   await checkWritable('csv', csv)
   await checkWritable('html', html)
 }

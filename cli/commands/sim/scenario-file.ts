@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import { readdir } from 'node:fs/promises'
 import { fileURLToPath } from 'node:url'
 import { readYamlFile } from '../../../src/config/sources/yaml-file.ts'
-import { GrapevineError } from '../../../core/errors.ts'
+import { configError, GrapevineError } from '../../../core/errors.ts'
 import { scenarioValue } from './scenario-options.ts'
 import { isMapping } from '../../../core/json-value.ts'
 
@@ -29,10 +29,7 @@ export async function readScenario(nameOrFile: string): Promise<Record<string, u
   const { document } = await readYamlFile(file, 'scenario')
   const content = (document.toJS() ?? {}) as unknown
   if (!isMapping(content))
-    throw new GrapevineError(
-      'CONFIG_INVALID',
-      `${file}: expected a mapping of scenario fields, such as nodes: 20`,
-    )
+    throw configError(`${file}: expected a mapping of scenario fields, such as nodes: 20`)
   return Object.fromEntries(
     Object.entries(content).map(([field, value]) => [field, scenarioValue(field, value)]),
   )

@@ -1,4 +1,4 @@
-import { GrapevineError } from '../../../core/errors.ts'
+import { configError } from '../../../core/errors.ts'
 
 const FAULTS_SHOWN_MAX = 50
 
@@ -34,7 +34,7 @@ export class Report {
     if (this.#faults.size > shown.length) shown.push(`and ${this.#faults.size - shown.length} more`)
     const title =
       'the Mosquitto configuration cannot be converted safely; correct these lines, or remove them if you accept losing their effect:'
-    throw new GrapevineError('CONFIG_INVALID', [title, ...shown].join('\n  '))
+    throw configError([title, ...shown].join('\n  '))
   }
 }
 

@@ -12,7 +12,7 @@ import { withCurrentNames } from '../../config/renamed-keys.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import { firstClientWorker, workerCount } from '../../config/worker-count.ts'
 import { pause } from '../../../core/backoff.ts'
-import { GrapevineError, systemErrorCode } from '../../../core/errors.ts'
+import { configError, systemErrorCode } from '../../../core/errors.ts'
 import type { AccessPolicy } from '../../../core/ports/access-policy.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import { findConfigured } from '../../../core/ports/membership.ts'
@@ -67,8 +67,7 @@ export function createNode(config: NodeConfig, components: NodeComponents = {}):
 
 async function openNode(config: NodeConfig, components: NodeComponents): Promise<GrapevineNode> {
   if (components.worker === undefined && workerCount(config) > 1)
-    throw new GrapevineError(
-      'CONFIG_INVALID',
+    throw configError(
       'node.workers: an embedded node is a single process; remove the setting, or use grapevine start',
     )
   const logger: Logger = (components.logger ?? createLogger(config.log)).child({ node: config.node.id })

@@ -18,7 +18,7 @@ import { bindsClientIdsByDefault } from '../../config/auth-schema.ts'
 import { entryFaults, hasClientListener } from '../../config/listener-rules.ts'
 import type { CredentialSourceName, ListenerConfig } from '../../config/listener-schema.ts'
 import type { NodeConfig } from '../../config/schema.ts'
-import { GrapevineError } from '../../../core/errors.ts'
+import { configError } from '../../../core/errors.ts'
 import type { AccessPolicy, CredentialSource, ListenerAuth } from '../../../core/ports/access-policy.ts'
 import type { AuthenticationMethod } from '../../../core/ports/enhanced-authentication.ts'
 import { logEmqxDifferences, templateWarnings } from './auth-warnings.ts'
@@ -39,7 +39,7 @@ export async function loadAccess(
   const faults = hooks.authenticate === undefined ? entryFaults(config) : []
   if (faults.length > 0) {
     const lines = faults.map(({ path, message }) => `${path}: ${message}`)
-    throw new GrapevineError('CONFIG_INVALID', ['the configuration has errors:', ...lines].join('\n  '))
+    throw configError(['the configuration has errors:', ...lines].join('\n  '))
   }
   const { auth, mqtt } = config
   const { logger } = ports

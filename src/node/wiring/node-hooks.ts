@@ -1,5 +1,5 @@
 /** Connects the hooks of `hooks.file` or of an embedding program to a broker. */
-import { errorMessage, GrapevineError } from '../../../core/errors.ts'
+import { configError, errorMessage, GrapevineError } from '../../../core/errors.ts'
 import type { BasePorts } from '../../../core/ports/base-ports.ts'
 import type { AccessHooks } from '../../auth/access-hooks.ts'
 import type { NodeConfig } from '../../config/schema.ts'
@@ -34,10 +34,7 @@ export class NodeHooks {
   static async load(config: NodeConfig, ports: BasePorts, given: GivenHooks = {}): Promise<NodeHooks> {
     const { file } = config.hooks
     if ([file, given.hooks, given.access].filter(source => source !== undefined).length > 1)
-      throw new GrapevineError(
-        'CONFIG_INVALID',
-        'use only one of hooks.file and the components hooks and access',
-      )
+      throw configError('use only one of hooks.file and the components hooks and access')
     const imported = file === undefined ? given : await importHooks(file)
     return new NodeHooks(config, ports, imported)
   }

@@ -1,5 +1,5 @@
 /** Applies `tls.engine`, and tells the operator which TLS engine each listener uses. */
-import { GrapevineError } from '../../../core/errors.ts'
+import { configError } from '../../../core/errors.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import type { Listener, ListenerOptions, TlsStatus } from '../../listeners/listener.ts'
@@ -19,10 +19,7 @@ export function checkTlsEngine({ mqtt }: Pick<NodeConfig, 'mqtt'>): void {
   if (listener === undefined && mqtt.tls.engine !== 'native') return
   const key = listener === undefined ? 'mqtt.tls.engine' : `mqtt.listeners: ${listener.name}: tls.engine`
   const refuse = (reason: string, remedy: string): never => {
-    throw new GrapevineError(
-      'CONFIG_INVALID',
-      `${key}: is native, but ${reason}; ${remedy}, or set the engine to auto`,
-    )
+    throw configError(`${key}: is native, but ${reason}; ${remedy}, or set the engine to auto`)
   }
   const conflict = conflictingSetting()
   if (conflict !== undefined) refuse(conflict, 'remove that setting')

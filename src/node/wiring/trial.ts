@@ -7,7 +7,7 @@
 import { resolve } from 'node:path'
 import type { CoordinationContext } from '../../../coordination/coordination-context.ts'
 import { entryOf, isAbsent, resultOf } from '../../../coordination/store/store-calls.ts'
-import { GrapevineError } from '../../../core/errors.ts'
+import { foreignDataDir } from '../../../core/errors.ts'
 import { readMarker } from '../data-dir.ts'
 
 type Cluster = Pick<CoordinationContext, 'store' | 'keys'>
@@ -36,8 +36,7 @@ export async function markAsTrial({ store, keys }: Cluster): Promise<boolean> {
 export async function startsAsTrial(cluster: Cluster, dataDir: string): Promise<boolean> {
   if (!(await isTrialDirectory(dataDir))) return isTrialCluster(cluster)
   if (await markAsTrial(cluster)) return true
-  throw new GrapevineError(
-    'DATA_DIR_FOREIGN',
+  throw foreignDataDir(
     `${resolve(dataDir)} was restored with --trial, but the configured etcd holds a cluster that is not a trial; ` +
       'set coordination.etcd.endpoints to the scratch etcd, or restore the backup again without --trial',
   )
