@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { ScramSha256 } from '../../src/auth/scram/scram-sha-256.ts'
+import { scramSha256 } from '../../src/auth/scram/scram-sha-256.ts'
 import { makeVerifier, type ScramVerifier } from '../../src/auth/scram/scram-verifier.ts'
 import type {
   AuthenticationExchange,
@@ -39,8 +39,8 @@ export function verifierOf(password: string, iterations = 4096, saltBytes = 16):
 export function methodFor(
   verifiers: Readonly<Record<string, ScramVerifier>>,
   probeSecret: Uint8Array = Buffer.alloc(32, 7),
-): ScramSha256 {
-  return new ScramSha256({
+): ReturnType<typeof scramSha256> {
+  return scramSha256({
     verifiers: new Map(Object.entries(verifiers)),
     random: new SystemRandom(),
     probeSecret,

@@ -63,7 +63,7 @@ describe('scramExchange', () => {
 
   it('authenticates a client by its password, and returns a valid server signature', () => {
     const client = new ScramClient('alice', 'secret')
-    const exchange = method.begin()
+    const exchange = method.begin('c')
     const outcome = stepOf(exchange, client.final(challengeOf(exchange, client.first)))
     assert(outcome.type === 'success')
     assert.equal(outcome.username, 'alice')
@@ -73,7 +73,7 @@ describe('scramExchange', () => {
   it('refuses a wrong password and an empty one', () => {
     for (const password of ['Secret', '']) {
       const client = new ScramClient('alice', password)
-      const exchange = method.begin()
+      const exchange = method.begin('c')
       assertFailure(
         stepOf(exchange, client.final(challengeOf(exchange, client.first))),
         /wrong password.*alice/,
@@ -83,7 +83,7 @@ describe('scramExchange', () => {
 
   it('reads commas and equals signs in a user name', () => {
     const client = new ScramClient('a,b=c', 'comma')
-    const exchange = method.begin()
+    const exchange = method.begin('c')
     const outcome = stepOf(exchange, client.final(challengeOf(exchange, client.first)))
     assert(outcome.type === 'success')
     assert.equal(outcome.username, 'a,b=c')
@@ -92,7 +92,7 @@ describe('scramExchange', () => {
   it('treats names that SASLprep makes equal as one user with the normalized name', () => {
     for (const name of ['IX', 'I\u00adX', 'Ⅸ']) {
       const client = new ScramClient(name, 'nine')
-      const exchange = method.begin()
+      const exchange = method.begin('c')
       const outcome = stepOf(exchange, client.final(challengeOf(exchange, client.first)))
       assert(outcome.type === 'success', name)
       assert.equal(outcome.username, 'IX')
@@ -102,7 +102,7 @@ describe('scramExchange', () => {
   it("accepts the GS2 flags n and y with or without the user's own authzid, and refuses a final message that changes the header", () => {
     const bare = 'n=alice,r=abc'
     for (const header of ['n,,', 'y,,', 'n,a=alice,', 'y,a=alice,']) {
-      const exchange = method.begin()
+      const exchange = method.begin('c')
       const serverFirst = challengeOf(exchange, header + bare)
       const outcome = stepOf(exchange, finalMessage('secret', header, bare, serverFirst))
       assert.equal(outcome.type, 'success', header)
@@ -114,7 +114,7 @@ describe('scramExchange', () => {
       ['n,,', 'n,,with channel binding data'],
       ['n,,', ''],
     ] as const) {
-      const exchange = method.begin()
+      const exchange = method.begin('c')
       const serverFirst = challengeOf(exchange, sent + bare)
       assertFailure(stepOf(exchange, finalMessage('secret', confirmed, bare, serverFirst)), /header/)
     }
@@ -122,11 +122,11 @@ describe('scramExchange', () => {
 
   it('ignores optional extensions but includes them in the signature', () => {
     const bare = 'n=alice,r=abc,x=more,y=still more'
-    const exchange = method.begin()
+    const exchange = method.begin('c')
     const serverFirst = challengeOf(exchange, `n,,${bare}`)
     assert.equal(stepOf(exchange, finalMessage('secret', 'n,,', bare, serverFirst, ',z=1=2')).type, 'success')
 
-    const another = method.begin()
+    const another = method.begin('c')
     const message = finalMessage('secret', 'n,,', bare, challengeOf(another, `n,,${bare}`), ',z=1')
     assertFailure(stepOf(another, message.replace(',z=1', ',z=2')), /wrong password/)
   })
@@ -163,7 +163,7 @@ describe('scramExchange', () => {
     ['no message', undefined, /missing/],
   ] as const) {
     it(`fails at the client-first step, given ${what}`, () => {
-      const exchange = method.begin()
+      const exchange = method.begin('c')
       assertFailure(stepOf(exchange, first), detail)
       assertFailure(stepOf(exchange, 'n,,n=alice,r=abc'), /over/)
     })
@@ -185,7 +185,7 @@ describe('scramExchange', () => {
     ['a proof of zeros', (m: string) => m.replace(/p=.*/, `p=${'A'.repeat(43)}=`), /wrong password/],
   ] as const) {
     it(`fails at the client-final step, given ${what}`, () => {
-      const exchange = method.begin()
+      const exchange = method.begin('c')
       const serverFirst = challengeOf(exchange, 'n,,n=alice,r=abc')
       assertFailure(
         stepOf(exchange, change(finalMessage('secret', 'n,,', 'n=alice,r=abc', serverFirst))),
@@ -196,23 +196,23 @@ describe('scramExchange', () => {
 
   it('refuses a replayed authentication, even with the same client nonce', () => {
     const client = new ScramClient('alice', 'secret', 'the same nonce'.replaceAll(' ', '-'))
-    const recorded = method.begin()
+    const recorded = method.begin('c')
     const final = client.final(challengeOf(recorded, client.first))
     assert.equal(stepOf(recorded, final).type, 'success')
 
-    const replayed = method.begin()
+    const replayed = method.begin('c')
     challengeOf(replayed, client.first)
     assertFailure(stepOf(replayed, final), /nonce/)
   })
 
   it('refuses further steps after success or failure', () => {
     const client = new ScramClient('alice', 'secret')
-    const exchange = method.begin()
+    const exchange = method.begin('c')
     const final = client.final(challengeOf(exchange, client.first))
     assert.equal(stepOf(exchange, final).type, 'success')
     assertFailure(stepOf(exchange, final), /over/)
 
-    const failed = method.begin()
+    const failed = method.begin('c')
     challengeOf(failed, client.first)
     assertFailure(stepOf(failed, 'nonsense'))
     assertFailure(stepOf(failed, final), /over/)
@@ -220,7 +220,7 @@ describe('scramExchange', () => {
 
   it('does not retain its input buffers', () => {
     const client = new ScramClient('alice', 'secret')
-    const exchange = method.begin()
+    const exchange = method.begin('c')
     const first = Buffer.from(client.first)
     const challenge = challengeOf(exchange, first)
     first.fill(0)
@@ -250,7 +250,7 @@ describe('scramExchange', () => {
       fc.assert(
         fc.property(change, change => {
           const client = new ScramClient('alice', 'secret')
-          const exchange = method.begin()
+          const exchange = method.begin('c')
           const first = changed(client.first, change)
           fc.pre(!first.equals(client.first))
           const outcome = stepOf(exchange, first)
@@ -272,7 +272,7 @@ describe('scramExchange', () => {
       fc.assert(
         fc.property(change, change => {
           const client = new ScramClient('alice', 'secret')
-          const exchange = method.begin()
+          const exchange = method.begin('c')
           const final = client.final(challengeOf(exchange, client.first))
           const bytes = changed(final, change)
           fc.pre(!bytes.equals(final))
@@ -291,7 +291,7 @@ describe('scramExchange', () => {
       const data = fc.oneof(fc.uint8Array({ maxLength: 100 }), text, fc.constant(undefined))
       fc.assert(
         fc.property(fc.array(data, { maxLength: 4 }), steps => {
-          const exchange = method.begin()
+          const exchange = method.begin('c')
           for (const step of steps) assert.notEqual(stepOf(exchange, step).type, 'success')
         }),
       )

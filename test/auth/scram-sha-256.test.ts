@@ -13,7 +13,7 @@ function shapeOf(challenge: Buffer): { saltBytes: number; iterations: number; sa
   }
 }
 
-describe('ScramSha256', () => {
+describe('scramSha256', () => {
   const name = fc.stringMatching(/^[a-z]{1,20}$/)
 
   it('is named SCRAM-SHA-256, the Authentication Method that clients send', () => {
@@ -24,7 +24,7 @@ describe('ScramSha256', () => {
     const method = methodFor({ alice: verifierOf('secret', 5000, 24) })
     const outcomes = ['alice', 'mallory'].map(user => {
       const client = new ScramClient(user, 'wrong')
-      const exchange = method.begin()
+      const exchange = method.begin('c')
       const challenge = challengeOf(exchange, client.first)
       const outcome = stepOf(exchange, client.final(challenge))
       assertFailure(outcome)
@@ -38,7 +38,7 @@ describe('ScramSha256', () => {
   it('gives each unknown user a stable and distinct salt', () => {
     const method = methodFor({ alice: verifierOf('secret') })
     const salt = (user: string): string =>
-      shapeOf(challengeOf(method.begin(), new ScramClient(user, '').first)).salt
+      shapeOf(challengeOf(method.begin('c'), new ScramClient(user, '').first)).salt
     fc.assert(
       fc.property(name, name, (one, other) => {
         assert.equal(salt(one), salt(one))
@@ -52,7 +52,7 @@ describe('ScramSha256', () => {
     const seen = new Set<string>()
     for (let i = 0; i < 100; i++) {
       const { saltBytes, iterations } = shapeOf(
-        challengeOf(method.begin(), new ScramClient(`nobody-${i}`, '').first),
+        challengeOf(method.begin('c'), new ScramClient(`nobody-${i}`, '').first),
       )
       seen.add(`${iterations}/${saltBytes}`)
     }
@@ -62,7 +62,7 @@ describe('ScramSha256', () => {
   it("derives an unknown user's salt from probeSecret, so that nodes with the same secret agree", () => {
     const verifiers = { alice: verifierOf('secret') }
     const salt = (secret: Uint8Array): string =>
-      shapeOf(challengeOf(methodFor(verifiers, secret).begin(), new ScramClient('mallory', '').first)).salt
+      shapeOf(challengeOf(methodFor(verifiers, secret).begin('c'), new ScramClient('mallory', '').first)).salt
     assert.equal(salt(Buffer.alloc(32, 1)), salt(Buffer.alloc(32, 1)))
     assert.notEqual(salt(Buffer.alloc(32, 1)), salt(Buffer.alloc(32, 2)))
     assert.throws(() => methodFor(verifiers, Buffer.alloc(15)), /secret/)
@@ -70,14 +70,14 @@ describe('ScramSha256', () => {
 
   it('refuses a client when there are no users', () => {
     const client = new ScramClient('alice', 'secret')
-    const exchange = methodFor({}).begin()
+    const exchange = methodFor({}).begin('c')
     assertFailure(stepOf(exchange, client.final(challengeOf(exchange, client.first))), /no user "alice"/)
   })
 
   it('uses a new nonce for each exchange', () => {
     const method = methodFor({})
     const nonces = Array.from({ length: 100 }, () => {
-      const [nonce = ''] = challengeOf(method.begin(), 'n,,n=alice,r=abc').toString().split(',')
+      const [nonce = ''] = challengeOf(method.begin('c'), 'n,,n=alice,r=abc').toString().split(',')
       assert.match(nonce, /^r=abc[A-Za-z0-9+/]{24}$/)
       return nonce
     })
@@ -87,7 +87,7 @@ describe('ScramSha256', () => {
   it('runs several exchanges concurrently', () => {
     const method = methodFor({ alice: verifierOf('secret'), bob: verifierOf('hunter2') })
     const clients = [new ScramClient('alice', 'secret'), new ScramClient('bob', 'hunter2')]
-    const exchanges = clients.map(() => method.begin())
+    const exchanges = clients.map(() => method.begin('c'))
     const challenges = clients.map((client, i) => challengeOf(exchanges[i]!, client.first))
     const outcomes = clients.map((client, i) => stepOf(exchanges[i]!, client.final(challenges[i]!)))
     assert.deepEqual(

@@ -56,7 +56,7 @@ describe('SCRAM verifier file', () => {
   it('lets its users log in', async () => {
     const method = methodFor(Object.fromEntries(await load(`alice:${text}\n`)))
     const client = new ScramClient('alice', 'secret')
-    const exchange = method.begin()
+    const exchange = method.begin('c')
     assert.equal(stepOf(exchange, client.final(challengeOf(exchange, client.first))).type, 'success')
   })
 

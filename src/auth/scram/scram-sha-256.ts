@@ -1,9 +1,6 @@
 import { hkdfSync } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
-import type {
-  AuthenticationExchange,
-  AuthenticationMethod,
-} from '../../../core/ports/enhanced-authentication.ts'
+import type { AuthenticationMethod } from '../../../core/ports/enhanced-authentication.ts'
 import type { Random } from '../../../core/ports/random.ts'
 import { scramExchange, type FoundVerifier } from './scram-exchange.ts'
 import {
@@ -32,41 +29,28 @@ const NONCE_BYTES = 18
  * The SCRAM-SHA-256 authentication method (RFC 7677). A reload creates a new instance; exchanges in progress finish
  * with the old verifiers.
  */
-export class ScramSha256 implements AuthenticationMethod {
-  readonly name = 'SCRAM-SHA-256'
-  readonly #options: ScramOptions
-  readonly #known: readonly ScramVerifier[]
-
-  constructor(options: ScramOptions) {
-    if (options.probeSecret.length < 16) throw new Error('the probe secret is shorter than 16 bytes')
-    this.#options = options
-    this.#known = [...options.verifiers.values()]
+export function scramSha256({ verifiers, random, probeSecret }: ScramOptions): AuthenticationMethod {
+  if (probeSecret.length < 16) throw new Error('the probe secret is shorter than 16 bytes')
+  const models = [...verifiers.values()]
+  return {
+    name: 'SCRAM-SHA-256',
+    // Ignores the client id: any user may use any id.
+    begin: () => scramExchange(Buffer.from(random.bytes(NONCE_BYTES)).toString('base64'), verifierOf),
+    isProofValid: (username, proof) => isDeepStrictEqual(verifiers.get(username), proof),
   }
 
-  /** Ignores the client id: any user may use any id. */
-  begin(): AuthenticationExchange {
-    const nonce = Buffer.from(this.#options.random.bytes(NONCE_BYTES)).toString('base64')
-    return scramExchange(nonce, username => this.#verifierOf(username))
-  }
-
-  isProofValid(username: string, proof: unknown): boolean {
-    return isDeepStrictEqual(this.#options.verifiers.get(username), proof)
-  }
-
-  #verifierOf(username: string): FoundVerifier {
+  function verifierOf(username: string): FoundVerifier {
     // Computed for known users too, so that both cases take the same time.
-    const decoy = this.#decoyVerifier(username)
-    const known = this.#options.verifiers.get(username)
+    const decoy = decoyVerifier(username)
+    const known = verifiers.get(username)
     return known === undefined ? { verifier: decoy, isKnown: false } : { verifier: known, isKnown: true }
   }
 
   /** Derives a fake verifier from an unknown user's name and `probeSecret`, with the iteration count and salt length of some real user. */
-  #decoyVerifier(username: string): ScramVerifier {
+  function decoyVerifier(username: string): ScramVerifier {
     const length = 4 + SCRAM_SALT_BYTES_MAX + 2 * SCRAM_KEY_BYTES
-    const bytes = Buffer.from(
-      hkdfSync('sha256', this.#options.probeSecret, username, 'SCRAM-SHA-256 unknown user', length),
-    )
-    const model = this.#known[bytes.readUInt32BE(0) % Math.max(1, this.#known.length)]
+    const bytes = Buffer.from(hkdfSync('sha256', probeSecret, username, 'SCRAM-SHA-256 unknown user', length))
+    const model = models[bytes.readUInt32BE(0) % Math.max(1, models.length)]
     const salt = bytes.subarray(4, 4 + SCRAM_SALT_BYTES_MAX)
     const keys = bytes.subarray(4 + SCRAM_SALT_BYTES_MAX)
     return {

@@ -11,7 +11,7 @@ import { orderedSources } from '../../auth/ordered-sources.ts'
 import { loadPasswords } from '../../auth/password-file.ts'
 import { passwordUsers } from '../../auth/password-users.ts'
 import { deriveProbeSecret } from '../../auth/scram/derived-secret.ts'
-import { ScramSha256 } from '../../auth/scram/scram-sha-256.ts'
+import { scramSha256 } from '../../auth/scram/scram-sha-256.ts'
 import { loadScramVerifiers } from '../../auth/scram/scram-verifier-file.ts'
 import { userTag } from '../../auth/user-tag.ts'
 import { bindsClientIdsByDefault } from '../../config/auth-schema.ts'
@@ -61,7 +61,7 @@ export async function loadAccess(
   if (auth.scram.file !== undefined) {
     const options = await loadScram(auth.scram.file, digest, ports)
     logins.set('auth.scram.file', options.verifiers)
-    methods.push(new ScramSha256(options))
+    methods.push(scramSha256(options))
   }
   if (auth.passwordFile !== undefined) {
     const hashes = await loadPasswords(auth.passwordFile, digest)
