@@ -161,7 +161,7 @@ export interface RetainedReplica {
   readonly bucketCount: number
   readonly coverage: OwnCoverage
   readonly checksums: SettledChecksums
-  readonly hybridClock: Pick<HybridClock, 'isAhead' | 'next' | 'follow' | 'observe'>
+  readonly hybridClock: Pick<HybridClock, 'isAhead' | 'ageMs' | 'next' | 'follow' | 'observe'>
   readonly tombstoneTtlMs: number
   readonly tombstones: {
     wasDeleted(entry: RetainedEntry): boolean
@@ -238,6 +238,8 @@ export interface LatestRetained {
   findForgotten(entry: RetainedEntry): Promise<RetainedEntry | undefined> | undefined
   /** True if the entry may only seem to be the newer one, because a clock is or was ahead. */
   mayBeAhead(entry: RetainedEntry): boolean
+  /** Returns the time since the entry was stamped. */
+  ageMs(entry: RetainedEntry): number
 }
 
 /** Orders a client's retained messages and its will if they arrive by different paths (PROTOCOL 11.7). */

@@ -25,6 +25,7 @@ import { encodeHold } from '../wire/hold-codec.ts'
 import { BacklogReporter } from './backlog-reporter.ts'
 import { DeferredForwards, type DeferredForward } from './deferred-forwards.ts'
 import { IncomingForwards } from './incoming-forwards.ts'
+import { isOvertakenWrite } from './overtaken-writes.ts'
 import { DUPLICATE, type Sender } from '../local-router.ts'
 import type { ForwarderComponents } from './forward-context.ts'
 
@@ -65,6 +66,8 @@ export class ForwardReceiver {
     unmatchedUnknown: 0,
     /** Wills that were not delivered, because their client's next message had overtaken them. */
     willsSuperseded: 0,
+    /** Retained QoS 0 writes that were dropped, because a newer write to the topic had overtaken them. */
+    overtaken: 0,
   }
   /** Back-pressure from local subscribers. If undefined, remote publishers are never paused. */
   backPressure: BackPressure | undefined
@@ -271,6 +274,10 @@ export class ForwardReceiver {
       return journal.appended
     }
     if (target !== undefined) return local.deliverToGroup(publication, target, from)
+    if (entry !== undefined && isOvertakenWrite(entry, local.wills.retained)) {
+      this.stats.overtaken++
+      return 0
+    }
     // Retain before delivering, so that later subscribers find the message and current ones receive it now.
     const before = journal.appended
     const isRetained = entry !== undefined && this.retained.apply(entry)

@@ -31,6 +31,7 @@ export class WillOrder implements StatusOrder {
     latestOf: () => undefined,
     findForgotten: () => undefined,
     mayBeAhead: () => false,
+    ageMs: () => 0,
   }
   /** The retained wills that this node has recently delivered, by topic. */
   readonly #delivered = new Map<string, RetainedEntry>()

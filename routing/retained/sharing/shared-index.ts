@@ -350,6 +350,10 @@ export class SharedIndex implements RetainedSharing {
     return replica.hybridClock.isAhead(stamp.time) || sync.clockComplaints.length > 0
   }
 
+  ageMs({ stamp }: RetainedEntry): number {
+    return this.#context.replica.hybridClock.ageMs(stamp.time)
+  }
+
   findElsewhere(topic: string): Promise<RetainedEntry | undefined> | undefined {
     const isComplete = this.hasCompleteIndex && this.#options.worker !== 'promoted'
     return isComplete ? undefined : this.#query(topic).then(([entry]) => entry)
