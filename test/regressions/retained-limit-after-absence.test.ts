@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
+import { mock } from 'node:test'
 import { payloadOf } from '../../sim/clients/history.ts'
 import { ClusterWorld } from '../node/support/cluster-world.ts'
-import { advanceUntil, brokerOf } from './support.ts'
+import { advanceUntil, brokerOf, resultOf } from './support.ts'
 
 for (const retained of [{ retainedBytesMax: 1 }, { retainedMessagesMax: 1 }])
   describe(`A node that starts alone at its ${Object.keys(retained).join()}`, () => {
@@ -43,7 +44,7 @@ for (const retained of [{ retainedBytesMax: 1 }, { retainedMessagesMax: 1 }])
 
     async function assertUpdateIsRetained(): Promise<void> {
       await retain('offline', 'node-0', 'status')
-      await start('node-1', 'node-2')
+      await start(...world.nodes.slice(1).map(({ nodeId }) => nodeId))
       for (const { nodeId } of world.nodes) {
         await world.subscribe(`reader-${nodeId}`, nodeId, 'status')
         assert.deepEqual(world.receivedBy(`reader-${nodeId}`), [payloadOf('offline', 1)])
@@ -71,6 +72,55 @@ for (const retained of [{ retainedBytesMax: 1 }, { retainedMessagesMax: 1 }])
       await world.clock.advance(5000)
       await retain('filler', 'node-0', 'own')
       await assertUpdateIsRetained()
+    })
+
+    describe('after the only other node has failed over', () => {
+      const OVERSHOOT_TOPICS_MAX = 10_000
+      const node = () => brokerOf(world.node('node-0'))
+
+      beforeEach(async () => {
+        world = await ClusterWorld.start(2, { nodes: 2, retained })
+        await world.clock.advance(20_000)
+        // The replica of node-1 stays in sync, but the index on node-0 misses the message.
+        mock.method(node().mqtt.retained, 'apply', () => false)
+        const client = await world.connect('online', 'node-1', { cleanStart: true, expirySeconds: 0 })
+        assert.equal(client.publish('status', 1, { retain: true }), true)
+        await world.clock.advance(100)
+        client.disconnect()
+        await crash('node-0', 'node-1')
+        await start('node-0')
+        await advanceUntil(world, () => node().coordinator.knownNodes.isRetired('node-1'))
+        await world.clock.advance(20_000)
+        await retain('filler', 'node-0', 'own')
+      })
+
+      it('retains a small update of a topic that it has missed', () => assertUpdateIsRetained())
+
+      it('retains such an update after another restart', async () => {
+        await crash('node-0')
+        await start('node-0')
+        await assertUpdateIsRetained()
+      })
+
+      it('applies the limit again once an operator has forgotten that node', async () => {
+        await resultOf(world, node().coordinator.knownNodes.retire('node-1'))
+        await retain('late', 'node-0', 'new')
+        assert.equal(node().mqtt.retained.get('new'), undefined)
+        assert.notEqual(world.history.publishes.at(-1)?.acknowledgedMs, undefined)
+      })
+
+      it('exceeds the limit by a bounded number of topics, and then refuses a possible update', async () => {
+        const { retained } = node().mqtt
+        const own = retained.get('own')
+        assert.ok(own !== undefined)
+        for (let index = 0; index < OVERSHOOT_TOPICS_MAX + 10; index++)
+          retained.publish({ ...own, topic: `new/${index}`, payload: Buffer.from('x') })
+        assert.equal(retained.limits.count, 1 + OVERSHOOT_TOPICS_MAX)
+        await retain('offline', 'node-0', 'status')
+        assert.equal(world.history.publishes.at(-1)?.isRefused, true)
+        await retain('update', 'node-0', 'own')
+        assert.notEqual(world.history.publishes.at(-1)?.acknowledgedMs, undefined)
+      })
     })
 
     it('applies the limit again once it has met another node, even if that node fails', async () => {

@@ -39,13 +39,16 @@ export class RetainedLimits implements LimitUsage {
   tenantAbsentBytes = 0
   readonly tenantMessages = new TenantCounter()
   readonly tenantBytes = new TenantCounter()
-  /** True while other nodes may have topics that this one has never received. */
-  mayLackTopics: () => boolean = () => false
+  /** How many unknown topics may exceed a limit. Above 0 while other nodes may have topics that this one has never received. */
+  overshootMax: () => number = () => 0
   readonly #index: RetainedIndex
   readonly #services: LimitServices
   readonly #sharing: () => RetainedSharing | undefined
   readonly #log: ThrottledLog
   #newestTopic: string | undefined
+  /** The last unknown topic that was treated as an update at a limit, and the number of such topics that this process has stored. */
+  #overshootTopic: string | undefined
+  #overshootCount = 0
   /** True if a peer's message was rejected because the heap or disk was nearly full. `isShort` resets it once there is space again. */
   #hasRejectedEntries = false
 
@@ -178,13 +181,16 @@ export class RetainedLimits implements LimitUsage {
     const known = this.#versionOf(topic)
     if (known === undefined) return true
     const { payloadBytes, propertyBytes } = known
-    if (payloadBytes === 0) return bytes <= STATUS_BYTES_MAX && this.mayLackTopics()
-    return bytes <= Math.max(payloadBytes + propertyBytes, STATUS_BYTES_MAX)
+    if (payloadBytes > 0) return bytes <= Math.max(payloadBytes + propertyBytes, STATUS_BYTES_MAX)
+    if (bytes > STATUS_BYTES_MAX || this.#overshootCount >= this.overshootMax()) return false
+    this.#overshootTopic = topic
+    return true
   }
 
-  /** True if the message cannot be retained, and either its topic would keep an older one or its tenant is at its quota. */
+  /** True if the message cannot be retained, and either its topic may keep an older one or its tenant is at its quota. */
   blocksUpdate(topic: string, payloadBytes: number, propertyBytes: number): boolean {
     if (this.hasRoomFor(topic, payloadBytes, propertyBytes)) return false
+    if (this.overshootMax() > 0) return true
     return this.#isUpdate(topic) || this.#exceedsTenantQuota(topic, payloadBytes + propertyBytes)
   }
 
@@ -193,6 +199,7 @@ export class RetainedLimits implements LimitUsage {
     const added = messageCount(after) - messageCount(before)
     const absentBytes = (after?.absentBytes ?? 0) - (before?.absentBytes ?? 0)
     this.#newestTopic = added > 0 ? topic : undefined
+    if (added > 0 && topic === this.#overshootTopic) this.#overshootCount++
     this.count += added
     this.absentBytes += absentBytes
     const tenant = tenantOfTopic(topic)

@@ -10,6 +10,9 @@ import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
 import type { ClusterParts } from './cluster-parts.ts'
 import type { RoutingParts } from './routing-parts.ts'
 
+/** Applies once all other nodes have failed over. They can return with their retained messages, but may also be permanently lost. */
+const OVERSHOOT_TOPICS_MAX = 10_000
+
 interface Parts extends ClusterParts, RoutingParts {
   readonly mqtt: MqttBroker
   readonly placement: RetainedPlacement
@@ -23,7 +26,7 @@ export function assembleRetained(
   const { clock, logger, journal, transport } = ports
   const { coordinator, timeline, secret, localIndex, router, forwarder, interest, mqtt, placement } = parts
   const late = { index: localIndex, clock, retained: mqtt.retained, repeats: mqtt.repeats }
-  mqtt.retained.limits.mayLackTopics = trackStartAlone(coordinator, options.nodeId)
+  mqtt.retained.limits.overshootMax = trackStartAlone(coordinator, options)
   mqtt.retained.isAlone = () =>
     options.coordination.store !== 'embedded' && !hasServingPeer(coordinator, options.nodeId)
   return new RetainedReplication(
@@ -64,18 +67,23 @@ function hasServingPeer({ members }: Coordinator, nodeId: NodeId): boolean {
 }
 
 /**
- * Returns a predicate that is true while the cluster has other nodes, and none has served since this process started. A member compares
- * its retained messages with a peer's before it serves (PROTOCOL 10.9).
+ * Returns `RetainedLimits.overshootMax`. It is 0 once another node has served since this process started, because a member compares its
+ * retained messages with a peer's before it serves (PROTOCOL 10.9).
  */
-function trackStartAlone(coordinator: Coordinator, nodeId: NodeId): () => boolean {
-  const remoteMembers = () => onOtherMachines(coordinator.members, nodeId)
+function trackStartAlone(coordinator: Coordinator, options: BrokerOptions): () => number {
+  const { nodeId, configuredId = nodeId, workers } = options
+  const mayReturn = (id: NodeId): boolean =>
+    !`${id}.`.startsWith(`${workers?.[0] ?? configuredId}.`) &&
+    coordinator.knownNodes.retirementOf(id)?.isForgotten !== true
   let hasMetPeer = false
-  const isAlone = (): boolean => {
-    hasMetPeer ||= hasServingPeer(coordinator, nodeId)
-    return !hasMetPeer && (coordinator.absentNodes.length > 0 || remoteMembers().length > 0)
+  const checkMetPeer = (): boolean => (hasMetPeer ||= hasServingPeer(coordinator, nodeId))
+  coordinator.addListener({ onMembersChanged: () => void checkMetPeer() })
+  return () => {
+    if (checkMetPeer()) return 0
+    if (coordinator.absentNodes.length + onOtherMachines(coordinator.members, nodeId).length > 0)
+      return Infinity
+    return [...coordinator.knownNodes.retired].some(mayReturn) ? OVERSHOOT_TOPICS_MAX : 0
   }
-  coordinator.addListener({ onMembersChanged: () => void isAlone() })
-  return isAlone
 }
 
 function workerKindOf({ nodeId, configuredId = nodeId, workers, standIn }: BrokerOptions) {
