@@ -137,7 +137,9 @@ describe('A subscriber’s last retained write after a long outage', () => {
   })
 
   describe('after a queued message that its node has missed, and has got through a failover while alone', () => {
-    async function failOver(isDeleted: boolean, workers: number): Promise<void> {
+    const LONE_WAIT_MS = 600_000
+
+    async function failOver(isDeleted: boolean, workers: number, whileAway?: () => unknown): Promise<void> {
       const retained = { retainedTombstoneTtlMs: TOMBSTONE_TTL_MS }
       world = await ClusterWorld.start(2, { nodes: 2, workers, retained })
       await world.clock.advance(20_000)
@@ -159,23 +161,52 @@ describe('A subscriber’s last retained write after a long outage', () => {
       await world.clock.advance(FORGET_MS)
       for (const node of survivors) node.boot()
       await advanceUntil(world, () => world.holdersOf('watcher').length > 0)
+      await whileAway?.()
       await world.connect('watcher', 'node-0')
       await world.clock.advance(20_000)
-      for (const node of world.nodes) if (!survivors.includes(node)) node.boot()
+    }
+
+    async function restartFailedNode(): Promise<void> {
+      for (const node of world.nodes) if (node.nodeId.startsWith('node-1')) node.boot()
       await world.clock.advance(30_000)
     }
 
     for (const workers of [1, 2]) {
       it(`is that message if the failed node returns with it (workers: ${workers})`, async () => {
         await failOver(false, workers)
+        await restartFailedNode()
         assert.notEqual(brokerOf(world.node('node-0')).mqtt.retained.get('light'), undefined)
         assert.deepEqual(received(), ['writer-1'])
       })
 
       it(`is a single deletion if the failed node has deleted it (workers: ${workers})`, async () => {
         await failOver(true, workers)
+        await restartFailedNode()
         assert.deepEqual(received(), ['writer-1', ''])
       })
+
+      it(`is a deletion after ten minutes if the failed node never returns (workers: ${workers})`, async () => {
+        await failOver(true, workers)
+        await world.clock.advance(LONE_WAIT_MS)
+        assert.deepEqual(received(), ['writer-1', ''])
+      })
+
+      it(`is a deletion without that wait if its node remembers deleting it (workers: ${workers})`, async () => {
+        await failOver(false, workers, async () => {
+          const deleter = await world.connect('deleter', 'node-0')
+          deleter.publish('light', 0, { retain: true, isEmpty: true })
+          await world.clock.advance(FORGET_MS)
+        })
+        assert.deepEqual(received(), ['writer-1', ''])
+      })
+
+      for (const lateMs of [0, 120_000])
+        it(`is that message again if the failed node returns ${lateMs} ms after the deletion (workers: ${workers})`, async () => {
+          await failOver(false, workers)
+          await world.clock.advance(LONE_WAIT_MS + lateMs)
+          await restartFailedNode()
+          assert.deepEqual(received(), ['writer-1', '', 'writer-1'])
+        })
     }
   })
 

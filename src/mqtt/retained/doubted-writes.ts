@@ -22,6 +22,8 @@ import type { RetainedMessages } from './retained-messages.ts'
 const CHECK_INTERVAL_MS = 1000
 /** A reader may not know of a write that has replaced one of this age: it keeps recent versions only, and none across a restart. */
 const OLD_MS = 10_000
+/** How long a node that is alone waits for a peer that may have the message. The peers may be permanently lost. */
+const PEER_WAIT_MS = 600_000
 const TOPICS_MAX = 16_384
 
 type DoubtServices = Pick<MqttServices, 'clock' | 'timeline' | 'forwarder'>
@@ -99,14 +101,18 @@ export class DoubtedWrites {
   /** Until anti-entropy has finished, the topic's message may still arrive. A reader waits only for the difference between clocks. */
   #check(): void {
     const { clock, forwarder } = this.#services
-    const { sharing, coverage } = this.#retained
+    const { sharing, coverage, tombstones } = this.#retained
     const waitMs = sharing?.view === undefined ? (sharing?.agreedAgoMs ?? Infinity) : CHECK_INTERVAL_MS
     // A failed node can return with a message that this one has missed, although it is no longer a member after its failover.
     const periods =
       sharing?.view === undefined && this.#retained.isAlone() ? coverage.current().periods : undefined
-    const due = [...this.#doubts.values()]
-      .filter(({ sinceMs }) => sinceMs < clock.now() - waitMs)
-      .filter(({ message }) => periods === undefined || covers(periods, wallMsOf(message.stamp.time)))
+    const due = [...this.#doubts.values()].filter(({ message, sinceMs }) => {
+      const needsPeer =
+        periods !== undefined &&
+        !covers(periods, wallMsOf(message.stamp.time)) &&
+        !tombstones.wasDeleted(message)
+      return sinceMs < clock.now() - waitMs - (needsPeer ? PEER_WAIT_MS : 0)
+    })
     const end = (offline: readonly unknown[]): void => {
       if (offline.length > 0) return
       for (const doubt of due)

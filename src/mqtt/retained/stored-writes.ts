@@ -81,7 +81,11 @@ export class StoredWrites {
   /** Returns the newest write that this member has in memory. Its payload may be missing. */
   latestOf(topic: string): RetainedEntry | undefined {
     const stored = newerOf(this.#retained.entryOf(topic), this.#retained.sharing?.recentOf(topic))
-    return this.#ahead.size === 0 ? stored : newerOf(stored, this.#ahead.get(topic)?.write)
+    const ahead = this.#ahead.size === 0 ? undefined : this.#ahead.get(topic)
+    if (ahead === undefined) return stored
+    // An inferred deletion has the time of the message that the index lacked. It is void once a peer has brought that message.
+    const isInferred = ahead.sentBy === undefined && this.#retained.sharing?.view === undefined
+    return isInferred && stored?.stamp.time === ahead.write.stamp.time ? stored : newerOf(stored, ahead.write)
   }
 
   /** True unless this member knows of a newer write. */
