@@ -12,6 +12,7 @@ import {
   encodeReceived,
   encodeSession,
 } from '../storage/session-record-codec.ts'
+import { CLEAN_WILLS_PREFIX } from '../storage/store-clean-will-journal.ts'
 
 export type SessionRow = ReturnType<typeof decodeSession> & {
   readonly key: string
@@ -58,6 +59,7 @@ export function voidSession(store: Store, { key, session, staged }: SessionRow):
  */
 export async function detachFromRevisions(store: Store): Promise<void> {
   await rewriteRows(store, SESSIONS_PREFIX, detached)
+  await rewriteRows(store, CLEAN_WILLS_PREFIX, key => ({ type: 'del', key }))
   await rewriteRows(store, 'seen', key =>
     key.startsWith(PAYLOADS_PREFIX) ? undefined : { type: 'del', key },
   )

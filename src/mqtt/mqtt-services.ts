@@ -13,6 +13,7 @@ import type {
   PublishRouter,
   RouteBarrier,
 } from '../../core/ports/routing.ts'
+import type { CleanWillJournal } from '../../core/ports/storage/clean-will-journal.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import type { SessionOwnership } from '../../core/ports/session-ownership.ts'
 import type { Timeline } from '../../core/timeline.ts'
@@ -41,6 +42,8 @@ export interface WillStorage {
   mayBeOnlyHere(): boolean
   /** True while this node has a replica, whose promotion would publish a persistent session's will. */
   isJournalSufficient(): boolean
+  /** Absent if the coordination store is embedded, and so on the same disk. */
+  readonly cleanWills?: CleanWillJournal | undefined
 }
 
 /** The services that the rest of the node supplies to its MQTT layer. */

@@ -149,6 +149,11 @@ export class BrokerNode implements NodeStatusSource {
     if (standIn === undefined) this.diskWatchdog.start(error => this.#fail(error))
     await this.#loadFeatures('links')
     const { sessions } = this.mqtt
+    const { claimed, current } = this.coordinator.epoch
+    // Unless the store was replaced, it has the wills of the previous incarnation's clean sessions, or they have been published.
+    await this.#ports.cleanWillJournal.clear(
+      claimed === current ? undefined : (session, will) => sessions.restoreCleanWill(session, will),
+    )
     sessions.verification.defer({
       findSuperseded: deferred => this.coordinator.ownership.verifyDeferred(deferred),
       backgroundTurn: () => this.#ports.shedding?.backgroundTurn(),

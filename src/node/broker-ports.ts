@@ -24,6 +24,7 @@ import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { QueueOptions } from '../../core/ports/queues.ts'
 import type { RetainedJournal } from '../../core/ports/retained.ts'
 import type { Capacity } from '../../core/ports/capacity.ts'
+import type { CleanWillJournal } from '../../core/ports/storage/clean-will-journal.ts'
 import type { SeenJournal } from '../../core/ports/storage/seen-journal.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import type { Store } from '../../core/ports/storage/store.ts'
@@ -57,6 +58,7 @@ export interface BrokerPorts extends BasePorts {
   readonly retainedJournal: RetainedJournal
   readonly outboxJournal: OutboxJournal
   readonly seenJournal: SeenJournal
+  readonly cleanWillJournal: CleanWillJournal
   readonly timelineMemory: TimelineMemory
   readonly access: AccessPolicy
   /** Without it, the broker does not follow the directory. A promoted replica in its host's process relies on the host for that. */

@@ -19,7 +19,7 @@ export async function loadJournals(
   /** Discards local data that a failover has made obsolete. A promoted replica throws REPLICA_SUPERSEDED instead. */
   const discardStaleData = async (): Promise<void> => {
     if (!(await coordinator.replication.isDiskStale())) return
-    if (standIn === undefined) return ports.clearJournals()
+    if (standIn === undefined) return ports.cleanWillJournal.clear().then(() => ports.clearJournals())
     throw new GrapevineError('REPLICA_SUPERSEDED', `the failover of ${nodeId} has continued on another node`)
   }
   let interestLoaded: Promise<void> | undefined

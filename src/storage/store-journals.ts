@@ -3,6 +3,7 @@ import type { Store } from '../../core/ports/storage/store.ts'
 import { deleteReplicated } from './replication/replicated-keys.ts'
 import { JournalWriter, type RowRecovery } from './journal-writer.ts'
 import { RetainedCheckpoint, type CheckpointDisk } from './retained-checkpoint.ts'
+import { storeCleanWillJournal } from './store-clean-will-journal.ts'
 import { storeEpochMemory } from './store-epoch-memory.ts'
 import { StoreOutboxJournal } from './store-outbox-journal.ts'
 import { StoreRetainedJournal } from './store-retained-journal.ts'
@@ -37,6 +38,7 @@ export function storeJournals(
     ),
     outboxJournal: new StoreOutboxJournal(writer),
     seenJournal: new StoreSeenJournal(writer),
+    cleanWillJournal: storeCleanWillJournal(writer),
     timelineMemory: storeTimelineMemory(writer),
     epochMemory: storeEpochMemory(store, logger),
     clearJournals: () => deleteReplicated(store),

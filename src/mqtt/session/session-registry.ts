@@ -9,7 +9,7 @@ import type { BanCandidate } from '../../../core/ports/operator/bans.ts'
 import type { NewSubscription, SubscriptionOutcome } from '../../../core/ports/operator/client-control.ts'
 import type { ByteStream } from '../../../core/ports/byte-stream.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
-import type { StoredSession } from '../../../core/ports/storage/session-journal.ts'
+import type { SessionRecord, StoredSession, WillRecord } from '../../../core/ports/storage/session-journal.ts'
 import type { SessionPorts } from '../../../core/ports/session-ownership.ts'
 import type { ConnectClaims } from '../connection/connect-request.ts'
 import { ClientConnection, type ClientServices } from '../connection/client-connection.ts'
@@ -203,6 +203,15 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     this.held.put(session)
     this.arrivals.restored(session, stored)
     this.held.restored(session)
+  }
+
+  /** Restores a clean session of an earlier incarnation as an expired one, so that its will is published like any other in the journal. */
+  restoreCleanWill(session: SessionRecord, will: WillRecord): void {
+    const { journal } = this.#services
+    if (this.held.has(session.clientId)) return
+    journal.putSession(session)
+    journal.putWill(session.clientId, will)
+    this.restore({ session, will, subscriptions: [], queue: [], received: [], known: [] })
   }
 
   /** Returns the stored sessions that this incarnation has not claimed, except those whose verification is deferred. */

@@ -20,7 +20,7 @@ import { WillPublisher, type PublisherServices } from './will-publisher.ts'
 import { nextState, type WillEvent, type WillState } from './will-states.ts'
 
 type WillServices = PublisherServices &
-  Pick<MqttServices, 'ownership' | 'journal' | 'willStorage' | 'admission'>
+  Pick<MqttServices, 'ownership' | 'journal' | 'willStorage' | 'admission' | 'room'>
 
 interface Unsettled {
   readonly sessions: Set<Session>
@@ -275,11 +275,15 @@ export class Wills {
   }
 
   #save(session: Session, will: Will | undefined): void {
-    const { journal } = this.#services
+    const { journal, willStorage, room } = this.#services
     session.will = will
-    if (!session.isJournaled || session.isEnded) return
-    if (will === undefined) journal.deleteWill(session.clientId)
-    else journal.putWill(session.clientId, willRecord(will))
+    if (!session.isJournaled) {
+      if (will === undefined) willStorage.cleanWills?.delete(session.clientId)
+      else if (!room.isFull) willStorage.cleanWills?.put(session.record(), willRecord(will))
+    } else if (!session.isEnded) {
+      if (will === undefined) journal.deleteWill(session.clientId)
+      else journal.putWill(session.clientId, willRecord(will))
+    }
   }
 
   #enqueue(session: Session, event: WillEvent): void {

@@ -79,7 +79,7 @@ export function assembleMqtt(
       barrier: interest,
       queues: queues.clients,
       clockSync: clusterParts.clockSync,
-      willStorage: willStorageOf(ports, coordinator, nodeId),
+      willStorage: willStorageOf(ports, coordinator, options),
     },
     options.mqtt,
   )

@@ -1,7 +1,6 @@
 /** Connects the MQTT core's wills to the cluster. */
 import type { Coordinator } from '../../../coordination/coordinator.ts'
 import type { PublishWill } from '../../../coordination/wills/due-will.ts'
-import type { NodeId } from '../../../core/ids.ts'
 import type { RetainedReplication } from '../../../routing/retained/retained-replication.ts'
 import type { MqttBroker } from '../../mqtt/mqtt-broker.ts'
 import type { WillStorage } from '../../mqtt/mqtt-services.ts'
@@ -11,9 +10,9 @@ import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
 const RECORDING_MS = 2000
 
 export function willStorageOf(
-  { replication }: BrokerPorts,
+  { replication, cleanWillJournal }: BrokerPorts,
   coordinator: Coordinator,
-  nodeId: NodeId,
+  { nodeId, coordination }: BrokerOptions,
 ): WillStorage {
   let hasReplica = false
   coordinator.addListener({
@@ -25,6 +24,7 @@ export function willStorageOf(
     // A replicated node keeps wills out of the store, and a replaced store may have lost those of any node.
     mayBeOnlyHere: () => replication?.isReplicated === true || coordinator.epoch.replacedMs !== -Infinity,
     isJournalSufficient: () => hasReplica,
+    cleanWills: coordination.store === 'embedded' ? undefined : cleanWillJournal,
   }
 }
 
