@@ -239,6 +239,16 @@ export class RetainedRepeats implements RepeatPort {
     const isOwed = compareStamps(early?.get(topic) ?? stamp, stamp) === 0 && early?.delete(topic) === true
     const mayLack = mayBeMissed && !this.#stored.wasReceivedAhead(write, match.subscriber)
     if (isOwed || (mayLack && wasSubscribedAt(match, missedAtMs))) this.#postpone(match.subscriber, topic)
+    else if (!wasSubscribedAt(match, publishedAtMs)) this.#repeatIfBehind(match.subscriber, write)
+  }
+
+  /** A write that predates a session's arrival is not forwarded to it here. The session may have sent an older one that seemed current. */
+  #repeatIfBehind(session: Recipient, write: RetainedEntry): void {
+    const { topic, stamp, qos } = write
+    const sent = this.#lastSent.get(session)?.get(topic)?.stamp ?? stamp
+    if (compareStamps(sent, stamp) >= 0 || !this.#stored.hasChangedContent(write)) return
+    if (qos === 0) this.#postpone(session, topic)
+    else this.#repeatWhenCaughtUp(session, topic)
   }
 
   /** Call for a message that anti-entropy has removed without a tombstone. */
