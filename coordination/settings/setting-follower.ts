@@ -80,6 +80,16 @@ export class SettingFollower<Value> {
     return entry && this.#decode(name, entry)
   }
 
+  /**
+   * Like `read`, but returns the cached value if it supersedes the stored one. A change must start from this value, or it would undo the
+   * versions that a replaced store has lost. The revision is always the store's, and 0 if the key is missing.
+   */
+  async readLatest(name: string): Promise<SettingRecord<Value> | undefined> {
+    const stored = await this.read(name)
+    const cached = this.#superseding(name, stored)
+    return cached === undefined ? stored : { value: cached, revision: stored?.revision ?? 0 }
+  }
+
   /** Stores and caches a value, in one transaction with `also`. Returns false if `atRevision` or a comparison does not hold. */
   async write(
     name: string,

@@ -319,14 +319,18 @@ export class BrokerQueues implements QueueControl, Feature {
     return outcome
   }
 
-  /**
-   * With `sessions.onOwnerLost: wait`, refuses an unknown name while a node has yet to reclaim its sessions in a replaced coordination
-   * store: that node may hold the queue with other partitions, which a new declaration would delete.
-   */
   async #declare(options: QueueOptions): ReturnType<QueueRecords['declare']> {
+    if (this.records.get(options.name) === undefined) this.#requireRestoredQueues()
+    return this.records.declare(options)
+  }
+
+  /**
+   * With `sessions.onOwnerLost: wait`, throws while a node has yet to reclaim its sessions in a replaced coordination store. That node may
+   * hold a queue with partitions that this node does not know, which a new declaration or a resize would delete.
+   */
+  #requireRestoredQueues(): void {
     const awaited = this.#ports.coordinator.ownership.awaitedOwners()
-    if (awaited.length === 0 || this.records.get(options.name) !== undefined)
-      return this.records.declare(options)
+    if (awaited.length === 0) return
     throw new GrapevineError(
       'COORDINATION_UNAVAILABLE',
       `the coordination store was replaced, and these nodes have not restored their queues in it yet: ${awaited.join(', ')}; start them, or remove them with grapevine nodes forget`,
@@ -334,6 +338,7 @@ export class BrokerQueues implements QueueControl, Feature {
   }
 
   async resize(name: string, partitions: number): ReturnType<QueueControl['resize']> {
+    if (partitions !== (this.records.get(name)?.partitions ?? 1)) this.#requireRestoredQueues()
     const outcome = await this.records.resize(name, partitions)
     this.#changed()
     return outcome

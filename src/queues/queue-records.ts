@@ -82,12 +82,10 @@ export class QueueRecords {
     const { random } = this.#context
     const { name } = options
     if (this.#queues.size >= limits.queuesMax) return 'full'
-    const found = await this.follower.read(name)
-    if (found?.value.id !== undefined) return 'exists'
-    const known = this.#queues.get(name)
-    if (found === undefined && known !== undefined) {
-      // The store was emptied or restored and is not repaired yet. A new declaration could delete the known queue's partitions.
-      await this.follower.write(name, known, 0)
+    const found = await this.follower.readLatest(name)
+    if (found?.value.id !== undefined) {
+      // At revision 0, the store was emptied or restored and is not repaired yet.
+      if (found.revision === 0) await this.follower.write(name, found.value, 0)
       return 'exists'
     }
     const { former, formerRemoteFilters } = found?.value ?? {}
@@ -102,7 +100,7 @@ export class QueueRecords {
     change: (current: QueueDeclaration) => QueueDeclaration | Refusal,
   ): Promise<'updated' | 'unknown' | Refusal> {
     for (;;) {
-      const found = await this.follower.read(name)
+      const found = await this.follower.readLatest(name)
       if (found?.value.id === undefined) return 'unknown'
       const changed = change(found.value)
       if ('refusal' in changed) return changed
@@ -119,7 +117,7 @@ export class QueueRecords {
   async resize(name: string, partitions: number): Promise<'resized' | 'unknown' | 'same' | 'busy'> {
     const key = this.follower.prefix + RESIZE_COUNTER
     for (;;) {
-      const found = await this.follower.read(name)
+      const found = await this.follower.readLatest(name)
       if (found?.value.id === undefined) return 'unknown'
       const declaration = found.value
       const { partitions: present = 1, resizeNumber: before = 0 } = declaration
@@ -157,14 +155,14 @@ export class QueueRecords {
 
   async delete(name: string): Promise<boolean> {
     for (;;) {
-      const found = await this.follower.read(name)
+      const found = await this.follower.readLatest(name)
       if (found?.value.id !== undefined) {
         const former = [...(found.value.former ?? []), found.value.id].slice(-FORMER_MAX)
         const tombstone = { name, former, formerRemoteFilters: formerRemoteFiltersAfter(found.value) }
         const success = this.#tombstoneEviction()
         if (!(await this.follower.write(name, tombstone, found.revision, { success }))) continue
       }
-      // A declaration that the store has lost must not be written back.
+      // The watch may not have reported the tombstone yet.
       if (this.#queues.has(name)) this.follower.adopt(name, undefined)
       return found?.value.id !== undefined
     }

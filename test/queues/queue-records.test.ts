@@ -65,4 +65,44 @@ describe('QueueRecords', () => {
     assert.deepEqual(records.get('jobs'), known)
     assert.notEqual(service.state.get(`${queueSetting.prefix(keys)}jobs`), undefined)
   })
+
+  describe('before it has repaired a restored store', () => {
+    const key = `${queueSetting.prefix(keys)}jobs`
+    const stored = () => queueSetting.decode(service.state.get(key)?.value ?? new Uint8Array(), 'jobs')
+
+    /** Runs `change`, then undoes it in the store. No watch is running, so nothing repairs the record. */
+    async function lose(change: () => Promise<unknown>): Promise<void> {
+      const backup = service.state.get(key)
+      assert.ok(backup !== undefined)
+      await change()
+      const success = [{ type: 'put', key, value: backup.value } as const]
+      service.state.transact({ compare: [], success, failure: [] })
+    }
+
+    beforeEach(() => declare(2))
+
+    it('does not start a resize during one that the store has lost', async () => {
+      await lose(() => settled(records.resize('jobs', 3)))
+      assert.equal(await settled(records.resize('jobs', 4)), 'busy')
+    })
+
+    it('applies an update to the cached declaration', async () => {
+      await lose(() => settled(records.resize('jobs', 3)))
+      await settled(records.update('jobs', current => ({ ...current, answerMs: 5, revision: 1 })))
+      assert.deepEqual([records.get('jobs')?.partitions, records.get('jobs')?.answerMs], [3, 5])
+    })
+
+    it('deletes the cached queue, not its predecessor', async () => {
+      await lose(() => settled(records.delete('jobs')).then(() => declare(3)))
+      const id = records.get('jobs')?.id
+      await settled(records.delete('jobs'))
+      assert.equal(stored()?.former?.at(-1), id)
+    })
+
+    it('does not replace the cached queue if the store has the tombstone of its predecessor', async () => {
+      await settled(records.delete('jobs'))
+      await lose(() => declare(3))
+      assert.equal(await declare(1), 'exists')
+    })
+  })
 })
