@@ -8,6 +8,7 @@ import { PASSWORD_HASH } from '../../sim/world/sim-users.ts'
 import { HookRules } from '../../src/auth/access-hooks.ts'
 import { ClientAcl } from '../../src/auth/client-acl.ts'
 import { generateSecret } from '../../src/auth/password-hash.ts'
+import { ClientConnection } from '../../src/mqtt/connection/client-connection.ts'
 import { ClusterWorld } from '../node/support/cluster-world.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 import type { RuleSource } from '../../src/auth/rule-source.ts'
@@ -85,6 +86,18 @@ class Scene {
       this.#publisher.publish(`${level}/${i}`, 2, { retain: level === 'retained' })
       await this.world.clock.advance(20)
     }
+  }
+
+  /** Publishes one message, and calls `interrupt` after it is buffered for the client and before it is flushed. */
+  async publishInterrupted(clientId: string, nodeId: string, interrupt: () => unknown): Promise<void> {
+    const sender = this.world.node(nodeId).broker!.mqtt.sessions.held.get(clientId)!.client!
+    const send = sender.sendAcknowledged.bind(sender)
+    sender.sendAcknowledged = (...delivery) => {
+      const isSent = send(...delivery)
+      interrupt()
+      return isSent
+    }
+    await this.publish(1)
   }
 
   /** Returns the clients to which a broker has written a message since `sinceMs`. */
@@ -276,6 +289,41 @@ describe('revocation', function () {
     await scene.edit(removeRole)
     node.continue(false)
     client.connect()
+    await world.clock.advance(5000)
+    assert.deepEqual([client.isConnected, world.receivedBy('c')], [true, []])
+  })
+
+  for (const [title, acl, expectedCount] of [
+    ['discards the output that a suspended member withholds', rules('allow', 'other'), 0],
+    ['resends withheld output that is still permitted', rules('allow', 't/#'), 1],
+  ] as const)
+    it(title, async () => {
+      const scene = await new Scene().start(1)
+      const { world } = scene
+      const client = await world.subscribe('c', 'node-2', 't/#', { username: 'ann' })
+      const { mqtt } = world.node('node-2').broker!
+      const { connection } = mqtt.sessions.held.get('c')!.client!
+      assert.ok(connection instanceof ClientConnection)
+      const { ownership } = connection.services
+      const mayAcknowledge = ownership.mayAcknowledge.bind(ownership)
+      await scene.publishInterrupted('c', 'node-2', () => (ownership.mayAcknowledge = () => false))
+      await setRole(acl)(scene)
+      assert.deepEqual(world.receivedBy('c'), [])
+      ownership.mayAcknowledge = mayAcknowledge
+      mqtt.sessions.setSuspended(false)
+      await world.clock.advance(5000)
+      assert.deepEqual([client.isConnected, world.receivedBy('c').length], [true, expectedCount])
+    })
+
+  it('discards the output that a paused node buffered before it lost its membership', async () => {
+    const scene = await new Scene().start(1)
+    const { world } = scene
+    const client = await world.subscribe('c', 'node-2', 't/#', { username: 'ann' })
+    const node = world.node('node-2')
+    await scene.publishInterrupted('c', 'node-2', () => node.stop())
+    await world.clock.advance(15_000)
+    await scene.edit(removeRole)
+    node.continue(false)
     await world.clock.advance(5000)
     assert.deepEqual([client.isConnected, world.receivedBy('c')], [true, []])
   })

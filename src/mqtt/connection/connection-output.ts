@@ -214,6 +214,12 @@ export abstract class ConnectionOutput<Services extends OutputServices> implemen
     if ((this.acknowledgements?.unsettledCount ?? 0) > 0) this.session?.publications.awaitSettlement(this)
   }
 
+  /** Writes the batched output to the stream now. Returns false if a suspended node withholds it. */
+  trySendOutput(): boolean {
+    this.#sendOutput()
+    return this.outputLength === 0
+  }
+
   discardOutput(): void {
     this.#output?.discard()
   }

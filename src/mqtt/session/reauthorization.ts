@@ -156,15 +156,22 @@ export class Reauthorization implements UserListener {
     connection.authorization?.reset()
     if (session !== undefined) this.#discardDeniedWill(session)
     const isCurrent = session === undefined || session.standing === 'current'
-    if (isCurrent && isStillAuthenticated(connection) && userFaultOf(connection) === undefined) {
-      if (session !== undefined && connection.state === 'connected') sendPendingRetained(connection, session)
-      return true
+    if (!isCurrent || !isStillAuthenticated(connection) || userFaultOf(connection) !== undefined) {
+      connection.disconnect(
+        reason.notAuthorized,
+        'the user was removed, or its credentials are no longer valid',
+      )
+      return false
     }
-    connection.disconnect(
-      reason.notAuthorized,
-      'the user was removed, or its credentials are no longer valid',
-    )
-    return false
+    if (session === undefined || connection.state !== 'connected') return true
+    // Batched output was authorized under the old rights and cannot be filtered, so it must not outlast the change (PROTOCOL 15.19).
+    // A persistent session retransmits the messages that the client may still read.
+    if (session.rights.isLimited && !connection.trySendOutput()) {
+      connection.abort('unavailable', 'the ACL changed while the suspended node was withholding output')
+      return false
+    }
+    sendPendingRetained(connection, session)
+    return true
   }
 
   #discardDeniedWill(session: Session): void {
