@@ -284,7 +284,8 @@ export class MeshRouter implements PublishRouter {
     const isOutdated = isSweep && known !== undefined && this.#remote.unknownNodes.includes(known)
     const fallback = isOutdated ? unknown : (known ?? unknown)
     // The search for a connected member continues on the next unknown node. It is bounded, because refusals expire and could restart it.
-    const mayAsk = attempt <= nodeCount && (!wasRefused || among === eligibility.connected)
+    // Each known node may refuse twice first: for lack of a ready member, then of a connected one.
+    const mayAsk = attempt <= 2 * nodeCount && (!wasRefused || among <= eligibility.connected)
     const asked = mayAsk ? this.#shared.askNext(this.#remote.unknownNodes, fallback, nodeId) : undefined
     const chosen = mayTry ? (asked ?? fallback) : undefined
     if (chosen === undefined) {
@@ -388,7 +389,7 @@ export class MeshRouter implements PublishRouter {
       // The new choice is committed first. Otherwise a restart could send the message to a second node.
       if (isRerouted && mayBeResent && publication.qos === 2 && acceptance !== undefined)
         acceptance.sendAfter = Math.max(acceptance.sendAfter ?? 0, this.local.journal.appended)
-      const asked = this.#shared.targetOf(group, target, publication, nodeId)
+      const asked = this.#shared.targetOf(group, target, publication, nodeId, this.#remote.unknownNodes)
       this.#forwardToGroup(nodeId, publication, asked, acceptance, attempt)
       return
     }

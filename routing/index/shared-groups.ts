@@ -182,13 +182,16 @@ export class SharedGroups {
 
   /**
    * If `choose` found no available connected member, returns the next responsive node after `tried` in `unknown` (nodes with unknown
-   * interest) and sets `among`. `fallback` gets the message otherwise, so it is not asked if it is the only such node.
+   * interest) and sets `among`. `fallback` gets the message otherwise, so it is not asked if it is the only such node. A search that has
+   * begun continues whatever `choose` found, because an expired refusal makes a full member look available.
    */
   askNext(unknown: readonly NodeId[], fallback: NodeId | undefined, tried?: NodeId): NodeId | undefined {
-    if (unknown.length === 0 || this.among <= eligibility.connected) return undefined
+    if (unknown.length === 0) return undefined
     const responsive = unknown.filter(nodeId => this.#components.isResponsive(nodeId))
     if (responsive.every(nodeId => nodeId === fallback)) return undefined
-    const asked = responsive[tried === undefined ? 0 : responsive.indexOf(tried) + 1]
+    const next = tried === undefined ? 0 : responsive.indexOf(tried) + 1
+    if (next === 0 && this.among <= eligibility.connected) return undefined
+    const asked = responsive[next]
     if (asked !== undefined) this.among = eligibility.connected
     return asked
   }
@@ -232,13 +235,20 @@ export class SharedGroups {
 
   /**
    * Returns the forwarding target for the latest choice. At QoS ≥ 1 it carries `among`, unless that is `any`. A group's only node must not
-   * refuse for lack of space: the message would return to it, behind later ones. After `askNext` it may refuse, because other nodes may have members.
+   * refuse for lack of space: the message would return to it, behind later ones. It may refuse if `askNext` has another node in `unknown`.
    */
-  targetOf(group: MatchedGroup, target: SharedTarget, { qos }: Publication, nodeId: NodeId): SharedTarget {
+  targetOf(
+    group: MatchedGroup,
+    target: SharedTarget,
+    { qos }: Publication,
+    nodeId: NodeId,
+    unknown: readonly NodeId[],
+  ): SharedTarget {
     const { local, remote } = group
+    const { isResponsive } = this.#components
     const isOnlyNode = local === undefined && remote?.members.size === 1 && remote.members.has(nodeId)
-    const isAsked = this.among === eligibility.connected && remote?.offline?.has(nodeId) === true
-    const mustAccept = isOnlyNode && !isAsked
+    const mayAsk = unknown.length > 0 && this.among === eligibility.connected
+    const mustAccept = isOnlyNode && !(mayAsk && unknown.some(id => id !== nodeId && isResponsive(id)))
     const among = mustAccept && this.among < eligibility.suitable ? eligibility.suitable : this.among
     const { group: name, filter } = target
     if (qos === 0 || among === eligibility.any)
@@ -417,8 +427,8 @@ export class SharedGroups {
   }
 
   #stateOf({ local, remote }: MatchedGroup): GroupState {
-    const key = remote ?? local
-    if (key === undefined) throw new Error('the shared subscription has neither local nor remote members')
+    // The last known member may leave while nodes with unknown interest are being asked. Such a group keeps no state.
+    const key = remote ?? local ?? {}
     let state = this.#states.get(key)
     if (state === undefined) {
       state = { turn: undefined, refusals: undefined, targets: [] }

@@ -12,22 +12,26 @@ import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
 const PEERS = ['b', 'c', 'd']
 const PAYLOADS = ['0', '1', '2', '3', '4', '5']
 
-/** Node `a` publishes to the group `g`, whose members are on `PEERS`. */
+/** Node `a` publishes to the group `g`, whose members are on `peers`. */
 class Cluster {
   readonly clock = new VirtualClock()
   readonly remote = new HashedRemoteIndex('test')
   readonly delivered: string[] = []
   readonly #network = new FaultFreeMesh(this.clock)
-  readonly #nodes = ['a', ...PEERS].map(
-    (nodeId, i) =>
-      new ForwardingNode({
-        network: this.#network,
-        clock: this.clock,
-        nodeId,
-        incarnation: i + 1,
-        ...(nodeId === 'a' && { remote: this.remote }),
-      }),
-  )
+  readonly #nodes: ForwardingNode[]
+
+  constructor(peers = PEERS) {
+    this.#nodes = ['a', ...peers].map(
+      (nodeId, i) =>
+        new ForwardingNode({
+          network: this.#network,
+          clock: this.clock,
+          nodeId,
+          incarnation: i + 1,
+          ...(nodeId === 'a' && { remote: this.remote }),
+        }),
+    )
+  }
 
   node(nodeId: string): ForwardingNode {
     return this.#nodes.find(({ address }) => address.nodeId === nodeId) ?? assert.fail()
@@ -80,6 +84,18 @@ class Cluster {
     await this.clock.advance(waitMs)
   }
 
+  /** Makes each refusal arrive after the earlier ones have expired, as on slow links. */
+  expireRefusals(): void {
+    const now = this.clock.now.bind(this.clock)
+    const { router, forwarder } = this.node('a')
+    let skewMs = 0
+    this.clock.now = () => now() + skewMs
+    forwarder.onUndelivered((...undelivered) => {
+      skewMs += limits.sharedRefusalMs + 1
+      router.redispatch(...undelivered)
+    })
+  }
+
   assertDeliveredOnce(): void {
     assert.deepEqual(this.delivered.toSorted(), PAYLOADS)
   }
@@ -123,17 +139,9 @@ describe('A shared subscription on nodes whose interest was discarded', () => {
 
     it(`gets each QoS ${qos} message on a third node if earlier refusals have expired`, async () => {
       cluster.subscribe('d')
-      const { clock } = cluster
-      const now = clock.now.bind(clock)
-      const { router, forwarder } = cluster.node('a')
-      let skewMs = 0
-      clock.now = () => now() + skewMs
-      forwarder.onUndelivered((...undelivered) => {
-        skewMs += limits.sharedRefusalMs + 1
-        router.redispatch(...undelivered)
-      })
-      router.publish(publication('0', qos), new CountedAcceptance())
-      await clock.advance(2000)
+      cluster.expireRefusals()
+      cluster.node('a').router.publish(publication('0', qos), new CountedAcceptance())
+      await cluster.clock.advance(2000)
       assert.deepEqual(cluster.delivered, ['0'])
     })
   }
@@ -241,4 +249,80 @@ describe('A shared subscription whose only available member is new, on a node wi
     await cluster.clock.advance(2000)
     cluster.assertDeliveredOnce()
   })
+})
+
+describe('A shared subscription whose known members are full, while other nodes have unknown interest', () => {
+  async function start(full: string[], unknown: string[]): Promise<Cluster> {
+    const cluster = new Cluster([...full, ...unknown])
+    await cluster.link()
+    for (const nodeId of full) cluster.subscribe(nodeId, false)
+    for (const nodeId of full) cluster.learn(nodeId, 1)
+    for (const nodeId of unknown) cluster.discard(nodeId)
+    return cluster
+  }
+
+  for (const qos of [1, 2] as const) {
+    for (const holders of [['c'], ['d'], ['c', 'd']])
+      it(`gets each QoS ${qos} message once through a member on ${holders.join(', ')}`, async () => {
+        const cluster = await start(['b'], ['c', 'd'])
+        for (const nodeId of holders) cluster.subscribe(nodeId)
+        await cluster.publish(qos)
+        cluster.assertDeliveredOnce()
+      })
+
+    for (const count of [1, PAYLOADS.length])
+      it(`gets a QoS ${qos} burst of ${count} although several known nodes refuse first`, async () => {
+        const cluster = await start(['b', 'c', 'd', 'e'], ['f', 'g'])
+        cluster.subscribe('g')
+        const payloads = PAYLOADS.slice(0, count)
+        for (const payload of payloads)
+          cluster.node('a').router.publish(publication(payload, qos), new CountedAcceptance())
+        await cluster.clock.advance(2000)
+        assert.deepEqual(cluster.delivered.toSorted(), payloads)
+      })
+
+    it(`gets each QoS ${qos} message whose first refusal arrives after those of other messages`, async () => {
+      const cluster = await start(['b', 'c'], ['d'])
+      cluster.subscribe('d')
+      const { router, forwarder } = cluster.node('a')
+      let late: Parameters<typeof router.redispatch> | undefined
+      forwarder.onUndelivered((...undelivered) => {
+        if (late === undefined) late = undelivered
+        else router.redispatch(...undelivered)
+      })
+      await cluster.publish(qos, limits.sharedRefusalMs / 2)
+      router.redispatch(...(late ?? assert.fail()))
+      await cluster.clock.advance(2000)
+      cluster.assertDeliveredOnce()
+    })
+
+    it(`gets each QoS ${qos} message if the known node's refusal expires during the search`, async () => {
+      const cluster = await start(['b'], ['c', 'd'])
+      cluster.subscribe('d')
+      cluster.expireRefusals()
+      await cluster.publish(qos)
+      cluster.assertDeliveredOnce()
+    })
+
+    it(`gets each QoS ${qos} message if the known member's node withdraws the group during the search`, async () => {
+      const cluster = await start(['b'], ['c', 'd'])
+      cluster.subscribe('d')
+      const published = cluster.publish(qos)
+      cluster.learn('b', 0)
+      await published
+      cluster.assertDeliveredOnce()
+    })
+
+    for (const isSlow of [false, true])
+      it(`stops asking for a QoS ${qos} member if none has space${isSlow ? ' and refusals expire' : ''}`, async () => {
+        const cluster = await start(['b'], ['c', 'd'])
+        cluster.subscribe('c', false)
+        if (isSlow) cluster.expireRefusals()
+        const { router, shared } = cluster.node('a')
+        router.publish(publication('0', qos), new CountedAcceptance())
+        await cluster.clock.advance(2000)
+        assert.ok(shared.stats.redispatched <= 10, `${shared.stats.redispatched} redispatches`)
+        assert.equal(shared.stats.nobody, 0)
+      })
+  }
 })
