@@ -96,6 +96,7 @@ export class ClusterOwnership implements SessionOwnership {
       mayTakeFrom: peerLeases.mayTakeFrom,
       isNearlyFull: () => storeSize?.isNearQuota() ?? false,
       isAwaitingOwners: () => awaitedOwners().length > 0,
+      isFromBackup: epoch.isFromBackup,
       isLinked: node => transport.isUp(node),
       isStaged: clientId => transfer.claimant.isStaged(clientId),
       isLeaving: (clientId, token) => sessions.departures.isLeaving(clientId, token),

@@ -212,6 +212,7 @@ export class Coordinator {
       failoverGraceMs: leaseTtlMs,
       pausedWithin: presence.pausedWithin,
       willPublisher,
+      isFromBackup: epoch.isFromBackup,
     }))
     const isRefused = (id: NodeId): boolean => membership.refused().some(member => member.nodeId === id)
     const candidate = { ...writer, isRefused }

@@ -52,6 +52,7 @@ export async function standaloneClaims(components: StandaloneClaimsComponents): 
     isAwaitingOwners: () => false,
     failureStatusOf: () => undefined,
     willPublisher: () => undefined,
+    isFromBackup: () => false,
     isLinked: () => true,
     mayTakeFrom: () => true,
     isNearlyFull: () => false,

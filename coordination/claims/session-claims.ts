@@ -11,6 +11,7 @@ import {
   type NodeId,
 } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
+import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
 import type { Member } from '../../core/ports/membership.ts'
 import type {
   ClaimAnswer,
@@ -59,6 +60,7 @@ interface ClaimsContext
   readonly presence: Pick<Presence, 'isActive' | 'generation'>
   readonly membership: Pick<Membership, 'isLive' | 'withPending'>
   readonly willPublisher: WillPublisherSource
+  readonly isFromBackup: (entry: CoordinationEntry) => boolean
   /** True if the store was replaced so recently that owners may not have reclaimed their sessions. */
   readonly isSettling: () => boolean
   /** True if the link to the node is up. */

@@ -1,5 +1,6 @@
 import type { Capability } from '../../core/capabilities.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
+import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 import type { WillPublisherSource } from '../wills/due-will.ts'
@@ -26,6 +27,7 @@ export interface LeaderContext extends Omit<CoordinationContext, 'nodeId'> {
   readonly timeline: Pick<Timeline, 'now' | 'pastAt'>
   readonly liveness: Liveness
   readonly willPublisher: WillPublisherSource
+  readonly isFromBackup: (entry: CoordinationEntry) => boolean
   /** How long departed nodes are remembered, including the members that this node saw disappear (PROTOCOL 7.5). */
   readonly memberHorizonMs: number
   /** Time after a death up to which a pending failover extends `LeaderDeaths.graceEndMs`. See also `FAILOVER_GRACE_MS`. */

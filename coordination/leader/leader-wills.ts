@@ -149,7 +149,7 @@ export class LeaderWills {
 
   /** Returns the write that marks or discards the will, or undefined if the will has to wait. */
   #decide(pass: Pass, entry: CoordinationEntry, record: StoredOwnership | undefined): Decision | undefined {
-    const { keys, timeline, logger, liveness } = this.#context
+    const { keys, timeline, logger, liveness, isFromBackup } = this.#context
     const { key, value, modRevision } = entry
     const { nodeId, incarnation, atMs } = pass.note
     const compare = [isAtRevision(key, modRevision), isAbsent(keys.member(nodeId, incarnation))]
@@ -185,7 +185,8 @@ export class LeaderWills {
       pass.nextMs = Math.min(pass.nextMs, dueMs)
       return undefined
     }
-    const times = { claimedAtMs: record.sinceMs, deadAtMs: Math.max(atMs, record.sinceMs) }
+    const endedAtMs = markedAtMs(value) ?? (isFromBackup(entry) ? record.sinceMs : atMs)
+    const times = { claimedAtMs: record.sinceMs, deadAtMs: Math.max(endedAtMs, record.sinceMs) }
     const session = { key: keys.session(clientId), modRevision: record.modRevision }
     compare.push(isAtRevision(session.key, session.modRevision))
     if (record.expiry > 0) return { compare, success: mark(times.deadAtMs), due: { entry, times } }

@@ -44,6 +44,7 @@ export class ClusterEpoch {
   #current = 0
   /** Store revision at which `settle` last read or wrote the current epoch. */
   #currentAtRevision = 0
+  #beganAtRevision = 0
   #claimed = 0
   #diskMark: PrimaryDiskMark | undefined
   #lastClaim: EpochMark['lastClaim']
@@ -67,6 +68,9 @@ export class ClusterEpoch {
   get current(): number {
     return this.#current
   }
+
+  /** True if the entry was last written before the current epoch began, so that it comes from a restored backup. */
+  readonly isFromBackup = (entry: CoordinationEntry): boolean => entry.modRevision < this.#beganAtRevision
 
   /** True if an earlier process has joined with this data directory. */
   get isReturning(): boolean {
@@ -176,6 +180,7 @@ export class ClusterEpoch {
     if (this.#current === 0 && (await this.#lacksLastClaim())) this.#hasRegressed = true
     const { entry, revision } = await this.#read()
     const stored = decodeEpoch(entry)
+    this.#beganAtRevision = entry?.modRevision ?? 0
     const known = Math.max(this.#current, this.#remembered?.epoch ?? 0)
     const isBehind = stored < known || (stored === known && known > 0 && this.#isBehind(revision))
     if (stored > 0 && !isBehind)
@@ -313,6 +318,7 @@ export class ClusterEpoch {
         { event: 'coordination.epoch-raised', epoch, revisionRemembered: this.#remembered?.revision ?? 0 },
       )
     }
+    this.#beganAtRevision = result.revision
     this.#adopt(epoch, result.revision, what)
   }
 

@@ -5,6 +5,7 @@ import type { WillRecord } from '../../core/ports/storage/session-journal.ts'
 export interface FailureTimes {
   /** When the node claimed the session; 0 if that is unknown. */
   readonly claimedAtMs: number
+  /** Precedes the client's later connections. A backup lacks their claims, so for its wills this is `claimedAtMs`. */
   readonly deadAtMs: number
 }
 

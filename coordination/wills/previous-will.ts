@@ -4,6 +4,7 @@
  * The first claim after an incarnation has ended must decide, because later claims overwrite the evidence in the session record.
  */
 import type { Incarnation } from '../../core/ids.ts'
+import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
 import type { ClaimRequest } from '../../core/ports/session-ownership.ts'
 import { within } from '../../core/promises.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
@@ -19,6 +20,7 @@ import type { WillPublisherSource } from './due-will.ts'
 interface WillsContext extends Pick<CoordinationContext, 'store' | 'clock' | 'keys' | 'logger'> {
   readonly batcher: ClaimBatcher
   readonly willPublisher: WillPublisherSource
+  readonly isFromBackup: (entry: CoordinationEntry) => boolean
 }
 
 /** A claim proceeds after this time without a confirmation. Its client's messages still follow the will, because they take the same path. */
@@ -64,7 +66,8 @@ export class PreviousWills {
   /** Returns the observed will for a claim that makes it due; undefined if there is none or it is unreadable. */
   dueWillOf({ owner, will, deathRecord }: RecordObservation): PreviousWill | undefined {
     if (owner === undefined || will === undefined || decodeWill(will.value) === undefined) return undefined
-    const recordedAtMs = markedAtMs(will.value) ?? Math.max(deathRecord?.atMs ?? Infinity, owner.sinceMs)
+    const endedAtMs = this.#context.isFromBackup(will) ? owner.sinceMs : (deathRecord?.atMs ?? Infinity)
+    const recordedAtMs = markedAtMs(will.value) ?? Math.max(endedAtMs, owner.sinceMs)
     const deadAtMs = Math.min(recordedAtMs, this.#context.clock.wallNow())
     return { entry: will, times: { claimedAtMs: owner.sinceMs, deadAtMs } }
   }

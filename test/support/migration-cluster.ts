@@ -231,6 +231,7 @@ export class MigrationNode {
       isAwaitingOwners: () => false,
       failureStatusOf: () => undefined,
       willPublisher: () => undefined,
+      isFromBackup: () => false,
       isLinked: () => true,
       mayTakeFrom: () => true,
       isNearlyFull: () => false,

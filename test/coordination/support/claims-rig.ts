@@ -89,6 +89,7 @@ export class Claimant {
       isAwaitingOwners: () => false,
       failureStatusOf: () => (this.isFailoverPending ? 'failing-over' : undefined),
       willPublisher: () => undefined,
+      isFromBackup: () => false,
       mayTakeFrom: () => this.mayTakeNow?.() ?? this.mayTake,
       isNearlyFull: () => this.isNearlyFull,
       isStaged: clientId => !this.stateless.has(clientId),

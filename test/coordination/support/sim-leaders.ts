@@ -69,6 +69,7 @@ export class SimLeader {
       failoverGraceMs: 0,
       pausedWithin: () => 0,
       willPublisher: () => will => this.#publish(will),
+      isFromBackup: () => false,
     })
     const candidate = {
       ...context,
