@@ -39,6 +39,8 @@ export interface QueueDeclaration {
   readonly revision?: number | undefined
   /** Serial number, unique in the cluster, of the resize that created the current partitions; absent if the queue was never resized. */
   readonly resizeNumber?: number | undefined
+  /** Random id of that resize, because a restored coordination store can issue its number again. Release 0.6.0 omits it. */
+  readonly resizeId?: string | undefined
   /** The partitions from before the last resize, until all are drained and removed. */
   readonly older?: QueueGeneration | undefined
   /** Present if this declaration describes one partition of a queue that is partitioned or was resized. */
@@ -85,7 +87,7 @@ export interface QueuePart {
 
 export type QueueOptions = Omit<
   QueueDeclaration,
-  'id' | 'former' | 'formerRemoteFilters' | 'revision' | 'resizeNumber' | 'older' | 'part' | 'retired'
+  'id' | 'former' | 'formerRemoteFilters' | 'revision' | `resize${string}` | 'older' | 'part' | 'retired'
 >
 
 /** New values for some options of a queue. Null removes an optional one. */

@@ -54,6 +54,7 @@ export const declarationFormat = objectFormat<QueueDeclaration>({
   formerRemoteFilters: 'formerRemoteFilters',
   revision: 'revision',
   resizeNumber: 'growth',
+  resizeId: 'resizeId',
   older: ['older', generation],
   part: ['part', part],
   retired: ['retired', counters],

@@ -71,6 +71,8 @@ export interface WorldOptions {
   readonly outboxMessagesMax?: number | undefined
   /** As in `coordination.memberHorizonMs`. */
   readonly memberHorizonMs?: number | undefined
+  /** As in `sessions.onOwnerLost`. Default: `wait`. */
+  readonly onOwnerLost?: 'wait' | 'fresh' | undefined
   /** See `Volume.hasAtomicWrites`. */
   readonly hasAtomicWrites?: boolean
   /** Maximum number of events; see `VirtualClock`. Ignored if `clock` is given. Default: unlimited. */
@@ -144,6 +146,7 @@ export abstract class Environment {
   readonly queueBytesMax: number | undefined
   readonly outboxMessagesMax: number | undefined
   readonly memberHorizonMs: number | undefined
+  readonly onOwnerLost: WorldOptions['onOwnerLost']
   /** True for even seeds with workers. Few runs are large and busy enough to relay by themselves (PROTOCOL 8.8). */
   readonly alwaysRelays: boolean
   readonly #capacities = new Map<NodeId, SimCapacity>()
@@ -176,6 +179,7 @@ export abstract class Environment {
     verificationStep,
     outboxMessagesMax,
     memberHorizonMs,
+    onOwnerLost,
     sharedStrategy,
     queueBytesMax,
     hasAtomicWrites,
@@ -197,6 +201,7 @@ export abstract class Environment {
     this.queueBytesMax = queueBytesMax
     this.outboxMessagesMax = outboxMessagesMax
     this.memberHorizonMs = memberHorizonMs
+    this.onOwnerLost = onOwnerLost
     this.newVolume = () => new Volume(hasAtomicWrites)
     this.mode = mode ?? 'gossip'
     this.alwaysRelays = workers > 1 && seed % 2 === 0

@@ -39,6 +39,7 @@ interface NodeSettings {
   readonly alwaysRelays?: boolean
   readonly outboxMessagesMax?: number | undefined
   readonly memberHorizonMs?: number | undefined
+  readonly onOwnerLost?: 'wait' | 'fresh' | undefined
 }
 
 /** Returns the options of a simulated broker. Its session queue and outbox limits are set high, so that no run loses messages to them. */
@@ -56,6 +57,7 @@ export function nodeOptions(
     queueBytesMax = 268_435_456,
     outboxMessagesMax = 1_000_000,
     memberHorizonMs,
+    onOwnerLost = 'wait',
   }: NodeSettings,
 ): BrokerOptions {
   return {
@@ -69,7 +71,7 @@ export function nodeOptions(
       renewIntervalMs: 2500,
       leaseMarginMs: 1500,
       failoverAfterMs: FAILOVER_AFTER_MS,
-      onOwnerLost: 'wait',
+      onOwnerLost,
       memberHorizonMs,
     },
     routing: {

@@ -326,7 +326,7 @@ export class BrokerQueues implements QueueControl, Feature {
 
   /**
    * With `sessions.onOwnerLost: wait`, throws while a node has yet to reclaim its sessions in a replaced coordination store. That node may
-   * hold a queue with partitions that this node does not know, which a new declaration or a resize would delete.
+   * hold a queue with partitions that this node does not know, whose messages a new declaration or a resize would reorder.
    */
   #requireRestoredQueues(): void {
     const awaited = this.#ports.coordinator.ownership.awaitedOwners()

@@ -130,7 +130,8 @@ export class QueueRecords {
       const older = { partitions: present, resizeNumber: before, open: all, kept: all }
       if (resizeNumber > RESIZES_MAX) return 'busy'
       const count = { key, value: Buffer.from(String(resizeNumber)), atRevision: entry?.modRevision ?? 0 }
-      const changed = { ...declaration, partitions, resizeNumber, older }
+      const resizeId = newNonce(this.#context.random)
+      const changed = { ...declaration, partitions, resizeNumber, resizeId, older }
       if (await this.follower.write(name, changed, found.revision, allOrNothing([count]))) return 'resized'
     }
   }

@@ -12,7 +12,7 @@ const QUEUE_FIELDS = `
   "name": "jobs", "id": "q2", "former": ["q1"], "filters": ["a/#"], "maxBytes": 1, "maxAgeMs": 2, "inflightMax": 3, "answerMs": 4,
   "attemptsMax": 5, "deliveriesMax": 6, "ackTopics": true, "ordered": true, "deadLetters": "dead", "partitions": 7,
   "formerRemoteFilters": ["b"], "revision": 8, "growth": 9, "older": {"partitions": 2, "growth": 1, "open": [0], "kept": [0, 1]},
-  "retired": {"done": 1, "refused": 2, "deadLetters": 3, "dropped": 4, "expired": 5}`
+  "resizeId": "r", "retired": {"done": 1, "refused": 2, "deadLetters": 3, "dropped": 4, "expired": 5}`
 
 const SESSION_JSON = `{
   "username": "u", "grant": {"username": "g", "rules": "any"}, "stamp": "s", "unsentFrom": 16,
@@ -49,6 +49,7 @@ const queue: Required<Omit<QueueDeclaration, 'connector' | 'part'>> = {
   formerRemoteFilters: ['b'],
   revision: 8,
   resizeNumber: 9,
+  resizeId: 'r',
   older: { partitions: 2, resizeNumber: 1, open: [0], kept: [0, 1] },
   retired: { done: 1, refused: 2, deadLetters: 3, dropped: 4, expired: 5 },
 }

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { queueClientId } from '../../core/queues/queue-names.ts'
 import type { SimNode } from '../../sim/world/sim-node.ts'
 import { Stage } from '../sim/support/queue-stage.ts'
 import { connected, publish, stop } from '../sim/support/queue-state-scenes.ts'
@@ -53,4 +54,74 @@ describe('A queue whose last resize is missing from a restored coordination stor
     assert.match(String(outcome), /have not restored their queues/)
     assert.equal(await stage.resize('q', 1), 'resized')
   })
+
+  it('is told apart from a queue that was failed over and resized while its owner was down', async () => {
+    const stage = await new Stage(2, 3).boot()
+    const owner = stage.ownerOf(await stage.declare({ name: 'q' }))
+    const other = stage.otherThan(owner)
+    await publish(stage, await connected(stage, 'p', other), 'q', 12)
+    stop(owner)
+    await stage.pass(25)
+    await consumedCount(stage, other)
+    assert.equal(await stage.resize('q', 2), 'resized')
+    await stage.pass(20)
+    await stage.boot([owner])
+    await stage.pass(50)
+    assert.equal(stage.got('w').length, 12)
+  })
+
+  for (const [onOwnerLost, detectsRestore] of [
+    ['wait', false],
+    ['fresh', true],
+  ] as const)
+    describe(`resized on a node that ${detectsRestore ? 'detects' : 'cannot detect'} the restore (onOwnerLost: ${onOwnerLost})`, () => {
+      for (const [number, partitions, tokens] of [
+        ['the same', 1],
+        ['the same', 3],
+        ['the same', 4],
+        ['a higher', 4],
+        ['a lower', 4],
+        ['the same', 3, 'lower'],
+      ] as const)
+        it(`keeps its messages if the resize to ${partitions} takes ${number} resize number${tokens === undefined ? '' : ' and lower fencing tokens'}`, async () => {
+          const stage = new Stage(1, 3, [], onOwnerLost)
+          const [stale, first, second] = stage.world.nodes as [SimNode, SimNode, SimNode]
+          await stage.boot([first, second])
+          await stage.declare({ name: 'other' })
+          await declareAndBackUp(stage)
+          await stage.boot([stale])
+          stop(stale)
+          await stage.pass(20)
+          if (!detectsRestore) stage.world.backUpStore()
+          if (number === 'a lower') await stage.resize('other', 2)
+          // Every write raises the store's revision, and with it the tokens of later claims.
+          for (let count = tokens === undefined ? 0 : 100; count > 0; count--)
+            await stage.update('other', { answerMs: 1000 + count })
+          await resizeAndPublish(stage, first)
+          // Some of these messages stay in the outbox of the first node.
+          stop(second)
+          await stage.pass(20)
+          await publish(stage, await connected(stage, 'spooled', first), 'q', 12)
+          stop(first)
+
+          stage.world.replaceStore('backup')
+          await stage.boot([stale])
+          if (number === 'a higher') await stage.resize('other', 2)
+          assert.equal(await stage.resize('q', partitions), 'resized')
+          await stage.pass(5)
+          await publish(stage, await connected(stage, 'stale', stale), 'q', 12)
+          await stage.boot([first, second])
+          await stage.pass(20)
+          await publish(stage, await connected(stage, 'later', stale), 'q', 12)
+
+          await consumedCount(stage, stale)
+          const got = Object.groupBy(new Map(stage.got('w')).keys(), payload => payload.split('-')[0] ?? '')
+          const counts = ['p', 'spooled', 'stale', 'later'].map(publisher => got[publisher]?.length)
+          assert.deepEqual(counts, [12, 12, 12, 12])
+          const stored = stage.world.nodes
+            .flatMap(({ broker }) => [...(broker?.mqtt.sessions.held.loaded.keys() ?? [])])
+            .filter(clientId => clientId.startsWith(queueClientId('q')))
+          assert.equal(stored.length, number === 'a lower' ? 3 : partitions)
+        })
+    })
 })

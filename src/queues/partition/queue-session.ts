@@ -303,12 +303,14 @@ export class QueueSession extends Session {
     return publication.id === undefined || this.#isForThisPartition(publication)
   }
 
-  /** True for an old partition that a resize has removed and whose session has yet to be ended. */
+  /**
+   * True for an old partition that a resize has drained and removed, and whose session has yet to be ended. The declaration alone does not
+   * prove the drain: in a restored coordination store, it may come from a node that never knew this partition.
+   */
   get #isReplaced(): boolean {
-    if (this.declaredAs === undefined || this.#declaration() !== undefined) return false
-    const { part, name, id, resizeNumber = 0 } = this.declaredAs
-    const now = this.#declarations.get(part?.of.name ?? name)
-    return now?.id === (part?.of.id ?? id) && (now.resizeNumber ?? 0) > (part?.resizeNumber ?? resizeNumber)
+    const part = this.declaredAs?.part
+    if (part?.isOver !== true || this.#declaration() !== undefined) return false
+    return this.#declarations.get(this.#queueName)?.id === part.of.id
   }
 
   /** True if another node owns the partition of this name, and this session is kept only as an orphan. */
@@ -323,11 +325,14 @@ export class QueueSession extends Session {
   disown(epoch: number): boolean {
     const { declaredAs } = this
     const queue = this.#declarations.get(this.#queueName)
-    if (declaredAs === undefined || queue === undefined || this.queue.size === 0) return false
-    const { id } = declaredAs.part?.of ?? declaredAs
+    if (declaredAs === undefined || queue === undefined) return false
+    const { id, resizeNumber, resizeId } = declaredAs.part?.of ?? declaredAs
+    // Two resizes with one number create unrelated partitions of the same name. Even an empty one may have forwards pending.
+    const isUnrelated = resizeNumber === queue.resizeNumber && resizeId !== queue.resizeId
+    if (this.queue.size === 0 && !isUnrelated) return false
     if (queue.former?.includes(id) === true) return false
     if (id === queue.id) {
-      if (!this.isClaimed || this.token.epoch >= epoch) return false
+      if (!(this.isClaimed || isUnrelated) || this.token.epoch >= epoch) return false
       // With an id of its own, the session is still recognized as an orphan after a restart.
       const { part } = declaredAs
       this.open({
@@ -343,9 +348,10 @@ export class QueueSession extends Session {
   /** If this partition is orphaned (see orphaned-partitions.ts), the queue that now has its queue's name. */
   get successor(): QueueDeclaration | undefined {
     if (this.#declaration() !== undefined || this.declaredAs === undefined) return undefined
+    if (this.#isReplaced && this.queue.size === 0) return undefined
     const { id } = this.declaredAs.part?.of ?? this.declaredAs
     const queue = this.#declarations.get(this.#queueName)
-    return queue === undefined || queue.id === id || queue.former?.includes(id) === true ? undefined : queue
+    return queue?.former?.includes(id) === true ? undefined : queue
   }
 
   /** False if the publication belongs to another partition. */

@@ -1,9 +1,10 @@
 /**
  * Moves the messages of orphaned partitions to their queue.
  *
- * A partition is orphaned if its queue was declared again in a coordination store that had lost the declaration, and the new queue has no
- * partition of its name, or another node owns that one (`QueueSession.disown`). Nobody deleted its messages, so it passes them on like a partition that a resize has replaced. Invariant: a message leaves only once
- * the queue's current partitions exist and have stored it.
+ * A partition is orphaned if its queue was declared again or resized in a coordination store that had lost the latest declaration, and the
+ * queue now has no partition of its name, or another node owns that one (`QueueSession.disown`). Nobody deleted its messages, so it passes
+ * them on like a partition that a resize has replaced. Invariant: a message leaves only once the queue's current partitions exist and have
+ * stored it.
  */
 import type { Incarnation, NodeId } from '../../../core/ids.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
@@ -91,7 +92,7 @@ export class OrphanedPartitions {
   #open(session: QueueSession, declaredAs: QueueDeclaration, queue: QueueDeclaration): Orphan {
     const { clock, nodeId, services, publish } = this.#ports
     session.services.logger.warn(
-      'a queue was declared again after the coordination store lost it: moving the messages of a surplus partition to its current partitions',
+      'a queue was declared again or resized after the coordination store lost its declaration: moving the messages of a surplus partition to its current partitions',
       {
         event: 'queue.partition-orphaned',
         queue: queue.name,
@@ -132,5 +133,6 @@ const ONLY_PARTITION = { label: '0', index: 0, count: 1, resizeNumber: 0, from: 
 /** Prefixes a connector's message id with the new queue's id, without which that queue would not trust the message's origin record. */
 function adopted(publication: Publication, queue: QueueDeclaration): Publication {
   const { origin } = metadataOf(publication)
-  return origin === undefined ? publication : withMetadata(publication, { origin: `${queue.id}-${origin}` })
+  if (origin === undefined || origin.startsWith(`${queue.id}-`)) return publication
+  return withMetadata(publication, { origin: `${queue.id}-${origin}` })
 }

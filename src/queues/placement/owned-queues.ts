@@ -172,7 +172,8 @@ export class OwnedQueues {
       session.abandonTails(this.#ports.isRetired)
       const { declaredAs, successor } = session
       if (declaredAs !== undefined && successor !== undefined) {
-        this.#orphans.advance(session, declaredAs, successor)
+        // A superseded session must be discarded instead: its messages have been delivered by a later owner.
+        if (!session.mayBeStale) this.#orphans.advance(session, declaredAs, successor)
         continue
       }
       this.#orphans.close(name)
@@ -261,8 +262,9 @@ export class OwnedQueues {
   /** Applies updated options to an open partition without closing it; the dispatcher reads the declaration on each use. */
   #update(open: OwnedPartition, declaration: QueueDeclaration): void {
     if (open.hasWaitTimedOut) this.#awaitRoutes(open, open.announcementCount)
-    const { filters, revision } = open.declaration
-    if (revision === declaration.revision) return
+    const { filters, revision, part } = open.declaration
+    // The session stores `isOver` too, or it would become an orphan when the resize removes it.
+    if (revision === declaration.revision && part?.isOver === declaration.part?.isOver) return
     open.declaration = declaration
     open.session.open(declaration)
     this.#ports.onUpdated(declaration.name, open.dispatcher)

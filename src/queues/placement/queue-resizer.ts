@@ -187,7 +187,8 @@ export class QueueResizer {
       this.#ports.forwarder.whenFlushed(unflushed => {
         if (unflushed.length > 0) return
         this.#flushing.delete(id)
-        if (session.queue.size > 0) return
+        // Until `isOver` is committed in the session's record, a restart would treat the removed partition as an orphan.
+        if (session.queue.size > 0 || !session.isCommitted(session.reservedAt)) return
         const counters = this.#ports.countersOf(declaration.name)
         this.#ports.records.closed(declaration, true, counters).catch(() => undefined)
       })

@@ -17,10 +17,24 @@ export class Stage {
   readonly world: World
   readonly #history = new History()
 
-  constructor(copies: number, nodes = 2, queues: readonly QueueOptions[] = []) {
+  constructor(
+    copies: number,
+    nodes = 2,
+    queues: readonly QueueOptions[] = [],
+    onOwnerLost?: 'wait' | 'fresh',
+  ) {
     const latency = { baseMs: 0.2, jitterMs: 0.1, tailShare: 0, tailMs: 0, bytesPerMs: 100_000 }
     const gossip = { lost: 0, doubled: 0, delayMs: 1 }
-    this.world = new World({ seed: 1, nodes, latency, gossip, isDetailed: false, copies, queues })
+    this.world = new World({
+      seed: 1,
+      nodes,
+      latency,
+      gossip,
+      isDetailed: false,
+      copies,
+      queues,
+      onOwnerLost,
+    })
   }
 
   pass(seconds: number): Promise<void> {
