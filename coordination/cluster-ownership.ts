@@ -81,6 +81,7 @@ export class ClusterOwnership implements SessionOwnership {
       isActive: () => presence.isActive(),
       isSettling: () => epoch.isSettling(leaseTtlMs),
       awaitedOwners,
+      onHandedOver: () => epoch.noteOwnerChange(),
       others: () => membership.list().filter(member => member.nodeId !== nodeId),
       lastJoin: () => ({ epoch: epoch.current, revision: membership.lastJoinAt }),
       hasSeen: (join: FencingToken) =>

@@ -31,7 +31,7 @@ interface ClusterEpochContext extends Pick<
 }
 
 const SAVE_MS = 10_000
-/** The claims of this period share one write of the `last-claim/` key. */
+/** The owner changes of this period share one write of the `last-claim/` key. */
 const LAST_CLAIM_DELAY_MS = 1000
 /** Delay before warning about nodes that have not reclaimed their sessions, which gives running nodes time to finish. */
 const CLAIMED_AFTER_MS = 15_000
@@ -114,14 +114,18 @@ export class ClusterEpoch {
 
   /** Call with the token of each persistent session that this node claims. */
   noteClaim({ epoch, revision }: FencingToken): void {
-    if (epoch !== this.#current || revision <= (this.#lastClaim?.revision ?? 0)) return
+    if (epoch === this.#current && revision > (this.#lastClaim?.revision ?? 0)) this.noteOwnerChange()
+  }
+
+  /** Call when a session comes to this node or goes to another one, which a backup from before that would conceal. */
+  noteOwnerChange(): void {
     this.#lastClaimDue ??= this.#context.clock.schedule(
       LAST_CLAIM_DELAY_MS,
       () => void this.#writeLastClaim(),
     )
   }
 
-  /** A failed write is not retried before the next claim: it only makes the detection of a restore less exact. */
+  /** A failed write is not retried before the next owner change: it only makes the detection of a restore less exact. */
   async #writeLastClaim(): Promise<void> {
     const { store, keys, nodeId } = this.#context
     const epoch = this.#current

@@ -21,7 +21,7 @@ import { TailTurns } from './tail-turns.ts'
 import { isJoin, TransferTail, type TailPorts } from './session-transfer-tail.ts'
 
 type Consent = 'consent' | 'retry'
-type OwnerPorts = TailPorts & { readonly transport: PeerTransport }
+type OwnerPorts = TailPorts & { readonly transport: PeerTransport; onHandedOver(): void }
 
 interface Migration {
   readonly clientId: ClientId
@@ -141,6 +141,7 @@ export class TransferOwner {
   /** Ends the session. Consent waits for its will, because the claimant's swap deletes the stored one. */
   #surrender(clientId: ClientId, token: FencingToken, respond: (answer: Consent) => void): void {
     this.#owned.release(clientId)
+    this.#ports.onHandedOver()
     this.#sessions.held.surrender(clientId, true, this.#departures.isLeaving(clientId, token))
     this.#sessions.held.whenWillSettled(clientId, () => respond('consent'))
   }
@@ -273,6 +274,7 @@ export class TransferOwner {
   #startTail(move: Migration, to: NodeId): void {
     this.#drop(move)
     if (!this.#departures.isLeaving(move.clientId, move.token)) return
+    this.#ports.onHandedOver()
     this.#tails.get(move.clientId)?.close()
     const { clientId, token, position } = move
     const tail = new TransferTail(this.#ports, this.#departures, { clientId, token, position }, to)

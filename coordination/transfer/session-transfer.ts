@@ -32,6 +32,8 @@ export interface TransferContext extends Omit<CoordinationContext, 'logger'>, Ou
   lastJoin(): FencingToken
   /** True if this node has seen every member that had joined by that epoch and revision. */
   hasSeen(join: FencingToken): boolean
+  /** Called when a session has migrated to another node, or has ended here for a takeover. */
+  onHandedOver(): void
 }
 
 /** An incoming session whose state an earlier incarnation stored, in full or in part, but did not activate. */
