@@ -202,7 +202,7 @@ export class MigrationNode {
     this.transfer = new SessionTransfer(
       {
         ...context,
-        ...{ ownIncarnation, isActive: () => this.isAlive },
+        ...{ ownIncarnation, isActive: () => this.isAlive, onHandedOver: () => undefined },
         ...{ lastJoin: () => ({ epoch: 1, revision: 0 }), hasSeen: () => true },
       },
       owned,
