@@ -3,7 +3,7 @@
  *
  * Deletes that cannot be made synchronously are sent in the background, one batch at a time, and retried until the store responds.
  * Each compares the revision of the record or of the will, so repeated or delayed deletes are harmless. An unsent release can be cancelled.
- * After the store was replaced, batches may be postponed until all nodes have reclaimed their sessions (PROTOCOL 14.2).
+ * After the store was replaced, only wills are deleted until all nodes have reclaimed their sessions (PROTOCOL 14.2).
  */
 import { compareTokens, type ClientId, type FencingToken } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
@@ -89,7 +89,7 @@ export class SessionReleases {
     await this.#batchDone
     const endMs = this.#context.clock.now() + CLOSE_MS
     while (this.#waiting.size > 0 && this.#context.clock.now() < endMs) {
-      if (!(await this.#sendBatch())) break
+      if (!(await this.#sendBatch(false))) break
     }
     this.#waiting.clear()
   }
@@ -108,11 +108,12 @@ export class SessionReleases {
     this.#isRunning = true
     await pause(this.#context.clock, DELAY_MS)
     while (this.#waiting.size > 0 && !this.#isClosed) {
-      if (this.#isPostponed) {
+      const keepsRecords = this.#keepsRecords
+      if (keepsRecords && [...this.#waiting.values()].every(({ willKey }) => willKey === undefined)) {
         await pause(this.#context.clock, POSTPONED_MS)
         continue
       }
-      const batch = this.#sendBatch()
+      const batch = this.#sendBatch(keepsRecords)
       this.#batchDone = batch.then(() => {})
       if (await batch) this.#backoff.reset()
       else await this.#backoff.pause()
@@ -120,40 +121,41 @@ export class SessionReleases {
     this.#isRunning = false
   }
 
-  /**
-   * True while waiting for other nodes to reclaim their sessions, which could recreate a deleted record. False if a pending release has a
-   * stored will, or if the backlog is long.
-   */
-  get #isPostponed(): boolean {
-    if (!this.#context.isAwaitingOwners() || this.#waiting.size >= limits.releasesWaitingMax / 2) return false
-    return [...this.#waiting.values()].every(({ willKey }) => willKey === undefined)
+  /** True while waiting for other nodes to reclaim their sessions, which could recreate a deleted record. False if the backlog is long. */
+  get #keepsRecords(): boolean {
+    return this.#context.isAwaitingOwners() && this.#waiting.size < limits.releasesWaitingMax / 2
   }
 
   /** Sends one batch of deletes. Returns false, and requeues the batch, if it is not known to have been applied. */
-  async #sendBatch(): Promise<boolean> {
-    const batch = this.#take()
+  async #sendBatch(keepsRecords: boolean): Promise<boolean> {
+    const batch = this.#take(keepsRecords)
     this.#inFlight = batch
-    const success = Array.from(batch, ([clientId, release]) => this.#guardedDelete(clientId, release))
+    const success = Array.from(batch, ([id, release]) => this.#guardedDelete(id, release, keepsRecords))
     const outcome = await this.#context.store.transact({ compare: [], success, failure: [] })
     this.#inFlight = new Map()
     for (const [index, [clientId, release]] of [...batch].entries()) {
       if (outcome.outcome === 'done') this.#onAnswer(clientId, release, outcome.result.results[index])
       else this.#addAgain(clientId, release)
+      // The record is still to be deleted. A retry that was queued above takes precedence.
+      if (keepsRecords && release.willRevision === undefined)
+        this.#addAgain(clientId, { ...release, willKey: undefined })
     }
     return outcome.outcome === 'done'
   }
 
-  #take(): ReadonlyMap<ClientId, Release> {
+  #take(keepsRecords: boolean): ReadonlyMap<ClientId, Release> {
     const batch = new Map<ClientId, Release>()
     for (const [clientId, release] of this.#waiting) {
       if (batch.size === BATCH_MAX) break
+      if (keepsRecords && release.willKey === undefined) continue
       batch.set(clientId, release)
       this.#waiting.delete(clientId)
     }
     return batch
   }
 
-  #guardedDelete(clientId: ClientId, { modRevision, willKey, willRevision }: Release): CoordinationOperation {
+  #guardedDelete(clientId: ClientId, release: Release, keepsRecord: boolean): CoordinationOperation {
+    const { modRevision, willKey, willRevision } = release
     if (willKey !== undefined && willRevision !== undefined) {
       const compare = [isAtRevision(willKey, willRevision)]
       return {
@@ -167,7 +169,7 @@ export class SessionReleases {
       type: 'transaction',
       transaction: {
         compare: [isAtRevision(recordKey, modRevision)],
-        success: keys.map(key => ({ type: 'delete', key })),
+        success: keys.filter(key => !keepsRecord || key !== recordKey).map(key => ({ type: 'delete', key })),
         failure: keys.map(key => ({ type: 'get', key })),
       },
     }
