@@ -45,6 +45,8 @@ interface IngressServices
 const DOLLAR = 0x24
 /** A longer gap between two checks is a pause. Input that is read within the same time after it may be as old as the pause. */
 const PAUSE_MS = 2000
+/** No node covers this time, so none stores a message with this stamp (PROTOCOL 10.2). A forward cannot carry a zero. */
+const OLDEST_STAMP: RetainedStamp = { time: 1, origin: 1 }
 
 const unobserved: Acceptance = { expect() {}, settle() {}, requireCommitted() {} }
 
@@ -346,16 +348,18 @@ export class PublishIngress {
     this.#publishCopies(origin, output.copies, slot)
   }
 
-  /** A write that this node has stored before has lost its stamp. One just below the stored write's lets that follow it, if the two differ (PROTOCOL 10.13). */
+  /**
+   * A write that this node has stored before has lost its stamp. One just below the stored write's lets that follow it, if the two differ
+   * (PROTOCOL 10.13). Without a stored write, the topic has been deleted, and its tombstone is gone.
+   */
   #asOutdated(message: Publication): Publication {
-    const { retained } = this.#services
+    const { retained, options } = this.#services
     const { topic, retain } = message
-    if (!retain) return message
+    if (!retain || !options.retainAvailable) return message
     const { sharing } = retained
     const stored = retained.entryOf(topic) ?? sharing?.recentOf(topic) ?? sharing?.view?.lookUp(topic)
-    return stored === undefined || stored.stamp.time === NO_VERSION.stamp.time
-      ? message
-      : { ...message, stamp: { ...stored.stamp, time: stored.stamp.time - 1 } }
+    const isKnown = stored !== undefined && stored.stamp.time !== NO_VERSION.stamp.time
+    return { ...message, stamp: isKnown ? { ...stored.stamp, time: stored.stamp.time - 1 } : OLDEST_STAMP }
   }
 
   #route(origin: PublishOrigin, message: Publication, slot: AcknowledgementSlot | undefined): void {
