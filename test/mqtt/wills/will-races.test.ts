@@ -208,14 +208,14 @@ describe('Will races:', () => {
       await world.clock.advance(3000)
       kill('node-0')
       tails.take = take
-      if (status === 'online') await world.connect('device', 'node-1', CLEAN)
+      if (status === 'online') device.connect()
       else device.dropConnection(false)
       await world.clock.advance(25_000)
-      assert.deepEqual(world.receivedBy('watcher').map(statusOf), [status])
+      const newer = status === 'online' ? 'device-2' : 'will:device:2'
+      assert.deepEqual(world.receivedBy('watcher'), [newer])
       world.node('node-0').boot()
       await world.clock.advance(15_000)
-      const expected = status === 'online' ? ['online', 'online'] : ['offline', 'online', 'offline']
-      assert.deepEqual(world.receivedBy('watcher').map(statusOf), expected)
+      assert.deepEqual(world.receivedBy('watcher'), [newer, 'device-1', newer])
     })
 
   it('a subscriber of a worker without an index ends with the newer status if a will arrives a minute late', async () => {
