@@ -154,7 +154,8 @@ describe('MeshHost', () => {
       if (i % 3 === 1) socket.write(opening.subarray(0, i))
       if (i % 2 === 0) socket.resetAndDestroy()
       else socket.end()
-      if (!socket.closed) await once(socket, 'close')
+      // Not `once`, which rejects if the host resets the connection.
+      if (!socket.closed) await new Promise(resolve => socket.on('close', resolve))
     })
     await Promise.all(sockets)
     const peer = await host({})
