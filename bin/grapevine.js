@@ -9,7 +9,7 @@ import { dirname, join, sep } from 'path'
 import { fileURLToPath, pathToFileURL } from 'url'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
-const oldest = [22, 18]
+const oldest = 26
 
 // Brokers allocate short-lived network buffers outside V8's heap. A small young generation is collected before they pile up; with the
 // default size V8 instead marks the whole heap several times per second, which halves throughput and dominates tail latency.
@@ -76,11 +76,6 @@ function isSet(flag) {
   return flag.test(process.execArgv.concat(process.env.NODE_OPTIONS).join())
 }
 
-function isNewEnough() {
-  const version = process.versions.node.split('.').map(Number)
-  return version[0] > oldest[0] || (version[0] === oldest[0] && version[1] >= oldest[1])
-}
-
 function fail(message) {
   process.stderr.write('grapevine: ' + message + '\n')
   process.exit(1)
@@ -109,7 +104,7 @@ function runWith(node) {
 /** Enables V8's compile cache. It lives in the user's own directory, because anyone who can write to it controls the code that runs. */
 function keepCompiled() {
   const { XDG_CACHE_HOME: caches, HOME: home } = process.env
-  if (module.enableCompileCache === undefined || !(caches || home)) return
+  if (!(caches || home)) return
   module.enableCompileCache(join(caches || join(home, '.cache'), 'grapevine', 'compiled'))
 }
 
@@ -118,7 +113,6 @@ function keepCompiled() {
  * own modules need neither, and modules of one folder can share their results.
  */
 function cacheResolution() {
-  if (parseInt(process.versions.node) < 24) return
   const rootUrl = pathToFileURL(root).href + '/'
   const ownFolders = /^(cli|core|src|gossip|coordination|routing|dist)\//
   const formats = { '.ts': 'module-typescript', '.js': 'module' }
@@ -172,12 +166,12 @@ function explainOldNode() {
   const remedy = existsSync(join(root, 'package-lock.json'))
     ? 'run npm ci in ' + root + ', which installs one'
     : existsSync(join(project, 'package.json'))
-      ? 'run npm pkg set allowScripts.node=true --json && npm install node@24 in ' +
+      ? 'run npm pkg set allowScripts.node=true --json && npm install node@26 in ' +
         project +
         ', or install a newer version system-wide'
       : 'install a newer version from https://nodejs.org or your package manager'
   const found = process.versions.node + ' (' + process.execPath + ')'
-  fail('Node ' + oldest.join('.') + ' or newer is needed, this is ' + found + '; ' + remedy)
+  fail('Node ' + oldest + ' or newer is needed, this is ' + found + '; ' + remedy)
 }
 
 const isServing = ['start', 'dev', 'dev-node'].indexOf(process.argv[2]) !== -1
@@ -187,17 +181,12 @@ if (process.platform === 'win32' && isServing && !isAskedForHelp) {
     'brokers do not run on Windows itself; run them in WSL (wsl --install) or on Linux. ' +
       'Commands that call the admin API of a running node do work on Windows',
   )
-} else if (!isNewEnough()) {
+} else if (parseInt(process.versions.node) < oldest) {
   const node = installedNode()
   // An IPC channel is taken to mean that `runWith` started this process, and so that the installed runtime is too old as well.
   if (node === undefined || process.connected) explainOldNode()
   else runWith(node)
-} else if (
-  isServing &&
-  !isSet(/max[-_]semi[-_]space[-_]size/) &&
-  process.execve !== undefined &&
-  !process.connected
-) {
+} else if (isServing && !isSet(/max[-_]semi[-_]space[-_]size/) && !process.connected) {
   // Most of the V8 flags and glibc variables defined above are read only at start-up, so the process replaces itself.
   const argv = [process.execPath].concat(v8Flags, process.execArgv, process.argv.slice(1))
   process.execve(process.execPath, argv, env)

@@ -20,7 +20,6 @@ export async function main(args: readonly string[]): Promise<void> {
     if (systemErrorCode(error) !== 'EPIPE') unwritten ??= error
   })
   process.stderr.on('error', () => undefined)
-  // Not `run`: on Node.js 22, an active AsyncLocalStorage would slow down every promise of a broker.
   let exitCode = await execute(args)
   const end = (): never => {
     if (unwritten !== undefined && exitCode === 0)

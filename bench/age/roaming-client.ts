@@ -108,7 +108,7 @@ export class RoamingClient {
     const socket = openSocket({ port })
       .setNoDelay()
       .setTimeout(CONNECT_TIMEOUT_MS, () => socket.destroy())
-      .on('data', chunk => packets.parse(chunk))
+      .on('data', (chunk: Buffer) => packets.parse(chunk))
       .on('error', () => undefined) // `close` follows
     packets.on('packet', packet => {
       if (packet.cmd !== 'connack') return socket === this.#socket ? this.#receive(packet) : undefined

@@ -1,13 +1,9 @@
 /** Number of repetitions; the median is reported. */
 const RUNS = 9
 
-/**
- * Returns this thread's CPU time in microseconds, which excludes other load on the machine. Without `threadCpuUsage`, as
- * in Node 22.18, it returns the CPU time of the whole process.
- */
+/** Returns this thread's CPU time in microseconds, which excludes other load on the machine. */
 export function cpuMicros(): number {
-  const { user, system } =
-    typeof process.threadCpuUsage === 'function' ? process.threadCpuUsage() : process.cpuUsage()
+  const { user, system } = process.threadCpuUsage()
   return user + system
 }
 

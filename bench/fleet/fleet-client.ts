@@ -28,7 +28,7 @@ export class FleetClient {
     const packets = parser(V5)
     this.#socket = openSocket(options)
       .setNoDelay()
-      .on('data', chunk => packets.parse(chunk))
+      .on('data', (chunk: Buffer) => packets.parse(chunk))
       .on('error', () => undefined) // `close` follows
       .on('close', () => [this.#responses, this.#payloads].forEach(mailbox => mailbox.close()))
     this.closed = new Promise(resolve => this.#socket.once('close', resolve))

@@ -82,7 +82,7 @@ async function exchangePackets<T>(
     parser.on('error', () => {
       finish(undefined)
     })
-    socket.on('data', chunk => parser.parse(chunk))
+    socket.on('data', (chunk: Buffer) => parser.parse(chunk))
     socket.on('error', () => {
       finish(undefined)
     })

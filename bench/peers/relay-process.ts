@@ -11,7 +11,7 @@ const subscribers = new Map<string, Socket>()
 const server = createServer({ noDelay: true }, socket => {
   let target: Socket | undefined
   let clientId: string | undefined
-  socket.on('data', chunk => {
+  socket.on('data', (chunk: Buffer) => {
     if (target !== undefined) {
       if (!target.write(chunk)) socket.pause()
       return

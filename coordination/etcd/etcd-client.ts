@@ -123,7 +123,7 @@ function adaptConnectors(credentials: CredentialsInternals, access: EtcdAccess):
 }
 
 /**
- * grpc-js sends an IP address as the TLS server name and has no option to omit it. Node.js 24 warns of that, and later versions throw.
+ * grpc-js sends an IP address as the TLS server name and has no option to omit it. Node.js throws an error for that.
  * Without a server name, the certificate is verified against `host`, which is the same address.
  */
 function omitIpServerName(options: ConnectionOptions): void {

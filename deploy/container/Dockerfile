@@ -2,15 +2,15 @@
 #   docker build -t grapevine -f deploy/container/Dockerfile .
 
 # The native TLS engine. This image has a C compiler, and the same C library as the final one.
-FROM node:24 AS native
-COPY --from=rust:1-slim /usr/local/rustup /usr/local/rustup
-COPY --from=rust:1-slim /usr/local/cargo /usr/local/cargo
+FROM node:26 AS native
+COPY --from=rust:1.100-slim /usr/local/rustup /usr/local/rustup
+COPY --from=rust:1.100-slim /usr/local/cargo /usr/local/cargo
 ENV RUSTUP_HOME=/usr/local/rustup CARGO_HOME=/usr/local/cargo PATH=/usr/local/cargo/bin:$PATH
 WORKDIR /build
 COPY . .
 RUN node scripts/native.ts build && node scripts/native.ts pack
 
-FROM node:24-slim AS build
+FROM node:26-slim AS build
 WORKDIR /build
 COPY package.json package-lock.json ./
 # Install scripts would only download a second Node.js runtime.
@@ -19,12 +19,12 @@ COPY . .
 RUN npm run build && npm prune --omit=dev --ignore-scripts --no-audit --no-fund
 
 # For managed etcd. The version is the one that scripts/build-etcd.ts builds for the tests.
-FROM golang:1 AS etcd
+FROM golang:1.27 AS etcd
 WORKDIR /etcd
 RUN printf 'module etcd\nrequire go.etcd.io/etcd/server/v3 v3.6.17\n' > go.mod \
   && CGO_ENABLED=0 go build -mod=mod -o etcd go.etcd.io/etcd/server/v3
 
-FROM node:24-slim
+FROM node:26-slim
 COPY --from=etcd /etcd/etcd /usr/local/bin/etcd
 COPY --from=build /build/package.json /opt/grapevine/
 COPY --from=build /build/bin /opt/grapevine/bin

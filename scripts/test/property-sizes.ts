@@ -1,5 +1,5 @@
 /** Defaults of the property tests, loaded into each mocha process. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 const seed = Number(process.env['PROPERTY_SEED'] ?? 1883)
 if (!Number.isInteger(seed)) throw new Error('PROPERTY_SEED must be an integer')

@@ -162,8 +162,6 @@ function parseSha512([saltText = '', keyText = '', ...others]: readonly string[]
 
 function parseArgon2([version, costs = '', saltText = '', keyText = '', ...others]: readonly string[]):
   PasswordHash | string {
-  if (typeof (crypto as Partial<typeof crypto>).argon2 !== 'function')
-    return 'this Node cannot check $argon2id$ hashes; run Grapevine with Node 24.7 or later'
   const [, memory = '', time = '', lanes = ''] = /^m=(\d+),t=(\d+),p=(\d+)$/.exec(costs) ?? []
   const memoryKib = countOf(memory, 8, MEMORY_KIB_MAX)
   const passes = countOf(time, 1, PASSES_MAX)

@@ -131,7 +131,7 @@ async function bind(
   const path = protocol === 'ws' || protocol === 'wss' ? options.path : ''
   if (!socketInternals.areAvailable)
     logger.warn(
-      'this Node.js version has unknown socket internals: the listener is slower, and discards unread input after a connection reset; use Node.js 22 or 24',
+      'this Node.js version has unknown socket internals: the listener is slower, and discards unread input after a connection reset; use Node.js 26',
       { event: 'listener.socket-fallback', url },
     )
   const failures = new ThrottledLog(clock, (error, count) => {

@@ -1,5 +1,5 @@
 import { freemem, totalmem } from 'node:os'
-import { constants, PerformanceObserver, type NodeGCPerformanceDetail } from 'node:perf_hooks'
+import { constants, PerformanceObserver } from 'node:perf_hooks'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { gauge } from '../../core/metric-builders.ts'
@@ -67,7 +67,7 @@ function openNursery(): Nursery {
   setInterval(() => growth?.check(performance.now()), GROWTH_CHECK_INTERVAL_MS).unref()
   new PerformanceObserver(list => {
     for (const entry of list.getEntries()) {
-      const { kind, flags } = (entry as PerformanceEntry & { detail: NodeGCPerformanceDetail }).detail
+      const { kind, flags } = (entry as PerformanceEntry & { detail: { kind: number; flags: number } }).detail
       const isMajor = kind === constants.NODE_PERFORMANCE_GC_MAJOR
       if (kind === constants.NODE_PERFORMANCE_GC_INCREMENTAL) isHeapMarked = true
       else if (isMajor) isHeapMarked = false

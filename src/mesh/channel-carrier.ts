@@ -34,7 +34,7 @@ export function socketCarrier(socket: Socket): ChannelCarrier {
     destroy: () => socket.destroy(),
     listen: listener => {
       socket
-        .on('data', chunk => listener.onData(chunk))
+        .on('data', (chunk: Buffer) => listener.onData(chunk))
         .on('drain', () => listener.onDrain())
         .on('end', () => listener.onClose(undefined))
         .on('error', error => listener.onClose(error.message))

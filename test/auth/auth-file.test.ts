@@ -5,7 +5,7 @@ import { mkdtemp, readFile, rm, truncate, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { loadAclFile } from '../../src/auth/acl-file.ts'
 import { forEachAuthLine } from '../../src/auth/auth-file.ts'
 import { readCaFile } from '../../src/auth/http-caller.ts'
@@ -116,9 +116,9 @@ describe('authentication files', () => {
       [`a\u0001:${hash}`, /control characters/],
       [`${'é'.repeat(40_000)}:${hash}`, /longer than MQTT allows/],
       ['a:$6$c2FsdA==$c2hvcnQ=', /damaged/],
-      [argon2('m=9999999,t=1,p=1', 'A'.repeat(16), 'A'.repeat(32)), /costs of the hash|24\.7/],
-      [argon2('m=64,t=1,p=1', 'AAAA', 'A'.repeat(32)), /damaged|24\.7/],
-      [argon2('m=64,t=1,p=1', 'A'.repeat(16), 'AAAA'), /damaged|24\.7/],
+      [argon2('m=9999999,t=1,p=1', 'A'.repeat(16), 'A'.repeat(32)), /costs of the hash/],
+      [argon2('m=64,t=1,p=1', 'AAAA', 'A'.repeat(32)), /damaged/],
+      [argon2('m=64,t=1,p=1', 'A'.repeat(16), 'AAAA'), /damaged/],
     ] as const) {
       await writeFile(path, line)
       await assert.rejects(loadPasswords(path), fault)
@@ -182,7 +182,7 @@ describe('authentication files', () => {
     const name = fc.constantFrom('a', 'b', 'a/b', '+', '%c')
     const topic = fc.array(fc.constantFrom('a', 'b', '', '$a'), { minLength: 2, maxLength: 4 })
     const outcomes = new Set<string>()
-    const property = fc.asyncProperty(
+    const property = fc.property(
       contents,
       name,
       fc.option(name, { nil: undefined }),

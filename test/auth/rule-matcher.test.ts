@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { RE2JS } from 're2js'
 import type { AccessClient } from '../../core/ports/access-policy.ts'
 import { topicMatches } from '../../core/topic.ts'
@@ -106,7 +106,7 @@ function naiveDecision(list: readonly Rule[], client: AccessClient, action: stri
 
 describe('the rule matcher', () => {
   it('decides like a scan for the first matching rule, in acl.conf and in a role', async () => {
-    const property = fc.asyncProperty(rules, probes, async (list, samples) => {
+    const property = fc.property(rules, probes, async (list, samples) => {
       const lines = list.map(
         rule => `{${rule.permission}, ${rule.who.text}, ${rule.action}, ["${rule.topic}"]}.`,
       )
@@ -126,7 +126,7 @@ describe('the rule matcher', () => {
     await fc.assert(property, { numRuns: 50 })
   })
 
-  it("decides for a client's many roles as for each on its own, and for dynsec roles as for one list", () => {
+  it("decides for a client's many roles as for each on its own, and for dynsec roles as for one list", async () => {
     const actions = {
       publish: 'publishClientSend',
       subscribe: 'subscribePattern',
@@ -157,7 +157,7 @@ describe('the rule matcher', () => {
           assert.deepEqual(actual, expected)
         }
     })
-    fc.assert(property, { numRuns: 30 })
+    await fc.assert(property, { numRuns: 30 })
   })
 
   it('finds a readable topic below any wildcard, also if the client id spans several levels', async () => {

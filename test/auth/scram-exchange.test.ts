@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { createHash, createHmac, pbkdf2Sync } from 'node:crypto'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { scramExchange } from '../../src/auth/scram/scram-exchange.ts'
 import { parseVerifier } from '../../src/auth/scram/scram-verifier.ts'
 import { ScramClient } from '../support/scram-client.ts'
@@ -246,8 +246,8 @@ describe('scramExchange', () => {
       return Buffer.concat([message.subarray(0, start), insert, rest])
     }
 
-    it('never succeeds when the first message was not what the client signed', () => {
-      fc.assert(
+    it('never succeeds when the first message was not what the client signed', async () => {
+      await fc.assert(
         fc.property(change, change => {
           const client = new ScramClient('alice', 'secret')
           const exchange = method.begin('c')
@@ -268,8 +268,8 @@ describe('scramExchange', () => {
       )
     })
 
-    it('never succeeds when the final message is not what the client sent', () => {
-      fc.assert(
+    it('never succeeds when the final message is not what the client sent', async () => {
+      await fc.assert(
         fc.property(change, change => {
           const client = new ScramClient('alice', 'secret')
           const exchange = method.begin('c')
@@ -282,14 +282,14 @@ describe('scramExchange', () => {
       )
     })
 
-    it('returns an outcome for arbitrary bytes, and never success', () => {
+    it('returns an outcome for arbitrary bytes, and never success', async () => {
       const text = fc
         .array(
           fc.constantFrom('n', 'y', ',', ',,', 'n=', 'r=', 'c=biws', 'p=', 'a=', 'm=', '=2C', 'é', 'alice'),
         )
         .map(parts => Buffer.from(parts.join('')))
       const data = fc.oneof(fc.uint8Array({ maxLength: 100 }), text, fc.constant(undefined))
-      fc.assert(
+      await fc.assert(
         fc.property(fc.array(data, { maxLength: 4 }), steps => {
           const exchange = method.begin('c')
           for (const step of steps) assert.notEqual(stepOf(exchange, step).type, 'success')

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ScramClient } from '../support/scram-client.ts'
 import { assertFailure, challengeOf, methodFor, stepOf, verifierOf } from './scram-attempt.ts'
 
@@ -35,11 +35,11 @@ describe('scramSha256', () => {
     assert.deepEqual([outcomes[0]?.saltBytes, outcomes[0]?.iterations], [24, 5000])
   })
 
-  it('gives each unknown user a stable and distinct salt', () => {
+  it('gives each unknown user a stable and distinct salt', async () => {
     const method = methodFor({ alice: verifierOf('secret') })
     const salt = (user: string): string =>
       shapeOf(challengeOf(method.begin('c'), new ScramClient(user, '').first)).salt
-    fc.assert(
+    await fc.assert(
       fc.property(name, name, (one, other) => {
         assert.equal(salt(one), salt(one))
         if (one !== other) assert.notEqual(salt(one), salt(other))

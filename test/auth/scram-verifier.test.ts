@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { formatVerifier, makeVerifier, parseVerifier } from '../../src/auth/scram/scram-verifier.ts'
 
 // The example of RFC 7677, with the keys that other implementations derive for it.
@@ -34,7 +34,7 @@ describe('SCRAM verifier', () => {
     }
   })
 
-  it('survives formatting and parsing', () => {
+  it('survives formatting and parsing', async () => {
     const verifier = fc.record(
       {
         iterations: fc.integer({ min: 4096, max: 1_000_000 }),
@@ -44,12 +44,12 @@ describe('SCRAM verifier', () => {
       },
       { noNullPrototype: true },
     )
-    fc.assert(
+    await fc.assert(
       fc.property(verifier, verifier => assert.deepEqual(parseVerifier(formatVerifier(verifier)), verifier)),
     )
   })
 
-  it('is refused with a reason, without throwing, when truncated or malformed', () => {
+  it('is refused with a reason, without throwing, when truncated or malformed', async () => {
     for (let length = 0; length < pencil.length; length++) {
       assert.equal(typeof parseVerifier(pencil.slice(0, length)), 'string', `${length} characters`)
     }
@@ -70,7 +70,7 @@ describe('SCRAM verifier', () => {
       assert.match(answer, fault)
       assert(!answer.includes('WG5d8'), 'says nothing of the keys')
     }
-    fc.assert(fc.property(fc.string(), text => assert.equal(typeof parseVerifier(text), 'string')))
+    await fc.assert(fc.property(fc.string(), text => assert.equal(typeof parseVerifier(text), 'string')))
   })
 })
 

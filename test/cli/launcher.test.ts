@@ -28,7 +28,7 @@ describe('bin/grapevine.js', () => {
     return { status, stderr }
   }
   const onOldNode =
-    "Object.defineProperty(process, 'versions', { value: { ...process.versions, node: '20.1.0' } })"
+    "Object.defineProperty(process, 'versions', { value: { ...process.versions, node: '24.1.0' } })"
   const onWindows = "Object.defineProperty(process, 'platform', { value: 'win32' })"
 
   it('reports the required version on an old Node.js, and how to install it', () => {
@@ -36,7 +36,7 @@ describe('bin/grapevine.js', () => {
     assert.equal(status, 1)
     assert.match(
       stderr,
-      /^grapevine: Node 22\.18 or newer is needed, this is 20\.1\.0 .*allowScripts\.node=true --json && npm install node@24 in \S+/,
+      /^grapevine: Node 26 or newer is needed, this is 24\.1\.0 .*allowScripts\.node=true --json && npm install node@26 in \S+/,
     )
     assert(stderr.includes(`in ${project},`), stderr)
   })

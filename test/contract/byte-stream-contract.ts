@@ -111,7 +111,7 @@ export function byteStreamContract(
     }
 
     function turn(): Promise<void> {
-      return pair.time?.pass() ?? new Promise(setImmediate)
+      return pair.time?.pass() ?? new Promise(resolve => setImmediate(resolve))
     }
 
     /** Sends one byte and waits until the peer receives more data, which lets the event loop run. */

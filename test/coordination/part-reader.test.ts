@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { PartReader } from '../../coordination/records/part-reader.ts'
 import { PartWriter } from '../../coordination/records/part-writer.ts'
 import type { SessionPart, SessionRecord } from '../../core/ports/storage/session-journal.ts'
@@ -112,8 +112,8 @@ describe('session part serialization', () => {
     }
   })
 
-  it('round-trips arbitrary parts', () => {
-    fc.assert(
+  it('round-trips arbitrary parts', async () => {
+    await fc.assert(
       fc.property(fc.array(part), parts =>
         assert.deepEqual(structuredClone(read(written(parts))), structuredClone(parts)),
       ),
@@ -138,14 +138,14 @@ describe('session part serialization', () => {
     assert.deepEqual(structuredClone(read(written(parts))), parts)
   })
 
-  it('returns no parts for a truncated part, and never throws on arbitrary bytes', () => {
-    fc.assert(
+  it('returns no parts for a truncated part, and never throws on arbitrary bytes', async () => {
+    await fc.assert(
       fc.property(part, fc.nat(), (one, cut) => {
         const data = written([one])
         assert.equal(read(data.subarray(0, 1 + (cut % (data.length - 1))))?.length ?? 0, 0)
       }),
     )
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), data => void read(data)))
+    await fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), data => void read(data)))
   })
 
   it('preserves the remaining expiry time between nodes with different clocks', () => {

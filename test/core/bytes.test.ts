@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ByteReader } from '../../core/byte-reader.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
 
@@ -8,9 +8,9 @@ describe('ByteWriter and ByteReader', () => {
   const readText = (...bytes: number[]): string | undefined =>
     new ByteReader(Uint8Array.from(bytes)).readAll(reader => reader.text(1))
 
-  it('round-trip values while the buffer grows, and reject truncated or trailing bytes', () => {
+  it('round-trip values while the buffer grows, and reject truncated or trailing bytes', async () => {
     const row = fc.tuple(fc.maxSafeNat(), fc.string({ unit: 'binary' }), fc.double())
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(row, { minLength: 1 }), rows => {
         const writer = new ByteWriter(1)
         for (const [integer, text, double] of rows) writer.uint64(integer).text(text).double(double)

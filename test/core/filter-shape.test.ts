@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { filterOfShape, shapeOf, shapeOfSummary, summaryGroup } from '../../core/filter-shape.ts'
 import { isPartitionRoute, shareOfRoute } from '../../core/queues/queue-partitions.ts'
 import { topicMatches } from '../../core/topic.ts'
@@ -10,8 +10,8 @@ describe('filter shapes', () => {
     assert.deepEqual(['devices/7/#', '+/a//+', '#', '/'].map(shapeOf), ['LL#', '+LL+', '#', 'LL'])
   })
 
-  it('combine with a topic to reproduce the original filter if and only if that filter matches the topic', () => {
-    fc.assert(
+  it('combine with a topic to reproduce the original filter if and only if that filter matches the topic', async () => {
+    await fc.assert(
       fc.property(filters, topics, (filter, topic) => {
         assert.equal(filterOfShape(shapeOf(filter), topic) === filter, topicMatches(filter, topic))
       }),

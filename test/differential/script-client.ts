@@ -158,7 +158,7 @@ export class ScriptClient {
     const packets = parser({ protocolVersion: this.#options.version })
     packets.on('packet', packet => this.#receive(packet))
     packets.on('error', (error: Error) => (this.#fault = error))
-    socket.on('data', chunk => {
+    socket.on('data', (chunk: Buffer) => {
       if (socket === this.#socket) packets.parse(chunk)
       this.#changes.emit('change')
     })

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { globSync, realpathSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { delimiter } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { DYNSEC_ACTIONS } from '../../core/directory/dynsec-rule.ts'
 import { hashPassword } from '../../src/auth/password-hash.ts'
 import { readImport } from '../../cli/directory/read-import.ts'
@@ -93,9 +93,9 @@ describe("an imported file of Mosquitto's dynamic security plugin", function () 
   it('decides every publish, subscription, delivery and unsubscription as the plugin does', async () => {
     const node = await startNode()
     const seen: string[] = []
-    for (const [index, generated] of fc
-      .sample(contents, { numRuns: FILES, seed: 1, unbiased: true })
-      .entries()) {
+    type Contents = typeof contents extends fc.Arbitrary<infer T> ? T : never
+    const samples = await fc.sample<Contents>(contents, { numRuns: FILES, seed: 1, plugins: [fc.unbiased()] })
+    for (const [index, generated] of samples.entries()) {
       const defaults = ['publishClientSend', 'publishClientReceive', 'subscribe', 'unsubscribe'].map(
         (name, bit) => [name, (index >> bit) % 2 === 1 || (index % 3 === 0 ? undefined : false)] as const,
       )

@@ -25,7 +25,7 @@ export class PacketSocket {
     packets.on('packet', packet => {
       if (!this.isClosed) onPacket(packet)
     })
-    this.#socket.on('data', chunk => packets.parse(chunk))
+    this.#socket.on('data', (chunk: Buffer) => packets.parse(chunk))
     // Treat a connection reset like any other close.
     this.#socket.on('error', () => {})
     this.#socket.on('close', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import bloomFilters from 'bloom-filters'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { bloomBitsAfter, bloomBitsFor, falsePositiveRate } from '../../gossip/bloom-sizing.ts'
 import { BloomRebuild } from '../../gossip/bloom-rebuild.ts'
 import { CountingBloom } from '../../gossip/counting-bloom.ts'
@@ -66,9 +66,9 @@ describe('CountingBloom', () => {
     )
   })
 
-  it('sets exactly the positions of its topic filters, with correct checksums, after random additions and removals', () => {
+  it('sets exactly the positions of its topic filters, with correct checksums, after random additions and removals', async () => {
     const change = fc.record({ name: fc.nat(30), isAdd: fc.boolean() })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(change, { maxLength: 200 }), changes => {
         const bloom = new CountingBloom(16)
         const model = new Set<string>()

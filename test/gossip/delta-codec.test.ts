@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { applyExactChanges, decodeDelta, encodeDeltas, ExactChanges } from '../../gossip/wire/delta-codec.ts'
 import type { InterestDelta } from '../../gossip/wire/delta-codec.ts'
 import { limits } from '../../core/limits.ts'
@@ -50,8 +50,8 @@ function decodeExact({ exact }: InterestDelta): Exact[] {
 }
 
 describe('the codec for deltas (batches of subscription changes)', () => {
-  it('round-trips deltas', () => {
-    fc.assert(
+  it('round-trips deltas', async () => {
+    await fc.assert(
       fc.property(delta, original => {
         const [message, ...more] = encodeDeltas(original)
         assert.deepEqual(more, [])
@@ -75,8 +75,8 @@ describe('the codec for deltas (batches of subscription changes)', () => {
     )
   })
 
-  it('rejects truncated messages and trailing bytes', () => {
-    fc.assert(
+  it('rejects truncated messages and trailing bytes', async () => {
+    await fc.assert(
       fc.property(delta, fc.nat(), (original, at) => {
         const message = encodeDeltas(original)[0] as Uint8Array
         assert.equal(decodeDelta(message.subarray(0, at % message.length)), undefined)
@@ -85,9 +85,9 @@ describe('the codec for deltas (batches of subscription changes)', () => {
     )
   })
 
-  it('does not throw when it decodes random or corrupted bytes', () => {
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), bytes => void decodeDelta(bytes)))
-    fc.assert(
+  it('does not throw when it decodes random or corrupted bytes', async () => {
+    await fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), bytes => void decodeDelta(bytes)))
+    await fc.assert(
       fc.property(delta, fc.nat(), fc.nat(255), (original, at, byte) => {
         const message = encodeDeltas(original)[0] as Uint8Array
         message[at % message.length] = byte

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { limits } from '../../core/limits.ts'
 import { topicMatches } from '../../core/topic.ts'
 import { InterestWorld } from './interest-harness.ts'
@@ -73,7 +73,7 @@ describe('cluster-wide interest', () => {
   it('converges after a period of lost, duplicated and reordered gossip and node restarts', async () => {
     const fates = fc.array(fc.nat(6), { minLength: 3, maxLength: 12 })
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 40 }), fates, async (steps, fates) => {
+      fc.property(fc.array(step, { maxLength: 40 }), fates, async (steps, fates) => {
         const world = new InterestWorld()
         let incarnation = 0
         const join = (i: number): InterestNode => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   decodeInterestFrame,
   encodeApplied,
@@ -31,8 +31,8 @@ const segment = fc
 const segments = fc.array(segment, { minLength: 1, maxLength: 40 })
 
 describe('interest frame codec', () => {
-  it('round-trips digest, repair-begin, pull, applied and repair-end frames', () => {
-    fc.assert(
+  it('round-trips digest, repair-begin, pull, applied and repair-end frames', async () => {
+    await fc.assert(
       fc.property(
         summary,
         fc.array(uint32, { maxLength: 64 }),
@@ -52,8 +52,8 @@ describe('interest frame codec', () => {
     assert.deepEqual(decodeInterestFrame(encodeRepairEnd()), { type: 'repair-end' })
   })
 
-  it('round-trips empty, sparse and dense Bloom filter segments, in frames of at most 64 KiB', () => {
-    fc.assert(
+  it('round-trips empty, sparse and dense Bloom filter segments, in frames of at most 64 KiB', async () => {
+    await fc.assert(
       fc.property(segments, original => {
         const read: Segment[] = []
         for (const frame of encodeSegments(original)) {
@@ -82,9 +82,9 @@ describe('interest frame codec', () => {
     assert.deepEqual(read, many)
   })
 
-  it('does not throw on random bytes, and rejects segment frames that are truncated or have trailing bytes', () => {
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), bytes => void decodeInterestFrame(bytes)))
-    fc.assert(
+  it('does not throw on random bytes, and rejects segment frames that are truncated or have trailing bytes', async () => {
+    await fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), bytes => void decodeInterestFrame(bytes)))
+    await fc.assert(
       fc.property(segments, fc.nat(), (original, at) => {
         for (const frame of encodeSegments(original)) {
           assert.equal(decodeInterestFrame(frame.subarray(0, at % frame.length)), undefined)

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { WildcardSummaries } from '../../gossip/wildcard-summaries.ts'
 import { shapeOfSummary } from '../../core/filter-shape.ts'
 import { limits } from '../../core/limits.ts'
@@ -19,9 +19,9 @@ function patternsAt(node: InterestNode): string[] {
 }
 
 describe('WildcardSummaries', () => {
-  it('announces summaries that cover the topics of all summarized filters, and withdraws them once all filters are removed', () => {
+  it('announces summaries that cover the topics of all summarized filters, and withdraws them once all filters are removed', async () => {
     const toggles = fc.array(filters.filter(hasWildcard), { maxLength: 60, size: 'max' })
-    fc.assert(
+    await fc.assert(
       fc.property(toggles, fc.array(topics, { minLength: 20, maxLength: 20 }), (toggled, asked) => {
         const covers = new Map<string, string>()
         const summaries = new WildcardSummaries(1, ({ group, filter, members }) => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { isIP } from 'node:net'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { parseProxyHeader } from '../../src/listeners/proxy-header.ts'
 
 const RUNS = { seed: 1, numRuns: 2000 }
@@ -40,7 +40,7 @@ const anyInput = fc.oneof(
 )
 
 describe('parseProxyHeader', () => {
-  it('returns a valid header or an error message for any input, after at most 65,551 more bytes', () => {
+  it('returns a valid header or an error message for any input, after at most 65,551 more bytes', async () => {
     const property = fc.property(anyInput, input => {
       let found = parseProxyHeader(input)
       if (found === undefined)
@@ -52,20 +52,20 @@ describe('parseProxyHeader', () => {
       const [, address = '', source] = /^(.*):(\d+)$/.exec(found.client) ?? []
       assert.ok(isIP(address) !== 0 && Number(source) <= 0xffff, found.client)
     })
-    fc.assert(property, RUNS)
+    await fc.assert(property, RUNS)
   })
 
-  it('waits for the rest of a valid header, then consumes exactly that header', () => {
+  it('waits for the rest of a valid header, then consumes exactly that header', async () => {
     const property = fc.property(valid, fc.nat(), bytes(20), (header, cut, rest) => {
       assert.equal(parseProxyHeader(header.subarray(0, cut % header.length)), undefined)
       const found = parseProxyHeader(Buffer.concat([header, rest]))
       assert.ok(typeof found === 'object' && found.client !== undefined)
       assert.equal(found.byteCount, header.length)
     })
-    fc.assert(property, RUNS)
+    await fc.assert(property, RUNS)
   })
 
-  it('reports the same IPv6 client address for version 1 and version 2 headers', () => {
+  it('reports the same IPv6 client address for version 1 and version 2 headers', async () => {
     const property = fc.property(bytes(16), port, (address, from) => {
       const text = address.toString('hex').toUpperCase().match(/.{4}/g)?.join(':')
       const body = Buffer.concat([address, Buffer.alloc(20)])
@@ -75,6 +75,6 @@ describe('parseProxyHeader', () => {
       assert.ok(typeof first === 'object' && typeof second === 'object')
       assert.equal(first.client, second.client)
     })
-    fc.assert(property, RUNS)
+    await fc.assert(property, RUNS)
   })
 })

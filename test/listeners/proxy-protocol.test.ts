@@ -217,7 +217,7 @@ describeBothModes('PROXY protocol', () => {
 async function startBalancer(target: number, header: Buffer): Promise<Server> {
   const server = createServer(client => {
     const upstream = connect({ port: target, host: '127.0.0.1', localAddress: BALANCER })
-    client.once('data', first => {
+    client.once('data', (first: Buffer) => {
       upstream.write(Buffer.concat([header, first]))
       client.pipe(upstream)
     })

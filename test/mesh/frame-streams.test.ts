@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { limits } from '../../core/limits.ts'
 import { FrameReader } from '../../src/mesh/frame-reader.ts'
 import { FrameWriter } from '../../src/mesh/frame-writer.ts'
@@ -24,7 +24,7 @@ function write(frames: readonly Uint8Array[], sizes: readonly number[]): Uint8Ar
 }
 
 describe('FrameReader', () => {
-  it('reads the frames that a FrameWriter wrote, however the bytes are chunked', () => {
+  it('reads the frames that a FrameWriter wrote, however the bytes are chunked', async () => {
     const frame = fc.oneof(
       fc.uint8Array({ maxLength: 300 }),
       fc.integer({ min: 60_000, max: 140_000 }).map(length => new Uint8Array(length).fill(length)),
@@ -33,7 +33,7 @@ describe('FrameReader', () => {
       minLength: 1,
       maxLength: 6,
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(frame, { maxLength: 12 }), sizes, (frames, sizes) => {
         const total = frames.reduce((sum, { length }) => sum + length, 0)
         fc.pre(total / Math.min(...sizes) < 50_000)
@@ -88,7 +88,7 @@ describe('FrameWriter', () => {
     assert.ok(sizes.filter(size => size > 60_000).length >= 38, sizes.join())
   })
 
-  it('preserves the bytes and order of any mix of push() and pushPiece() calls', () => {
+  it('preserves the bytes and order of any mix of push() and pushPiece() calls', async () => {
     const source = Uint8Array.from({ length: 100_000 }, (_, i) => i * 7)
     const heads = [Uint8Array.of(1), Uint8Array.of(2, 2)] as const
     const step = fc.oneof(
@@ -101,7 +101,7 @@ describe('FrameWriter', () => {
       fc.constant('flush' as const),
       fc.constant('frame' as const),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 400 }), steps => {
         const expected: number[][] = []
         const chunks: Uint8Array[] = []

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { decodeHello, encodeHello, encodeReady, isReady } from '../../src/mesh/hello-codec.ts'
 
 const hello = fc.record(
@@ -15,22 +15,22 @@ const hello = fc.record(
 )
 
 describe('the codec for the handshake between nodes (hello and ready frames)', () => {
-  it('round-trips a hello', () => {
-    fc.assert(fc.property(hello, hello => assert.deepEqual(decodeHello(encodeHello(hello)), hello)))
+  it('round-trips a hello', async () => {
+    await fc.assert(fc.property(hello, hello => assert.deepEqual(decodeHello(encodeHello(hello)), hello)))
   })
 
-  it('rejects a hello that is truncated before its features, and does not throw on random bytes', () => {
-    fc.assert(
+  it('rejects a hello that is truncated before its features, and does not throw on random bytes', async () => {
+    await fc.assert(
       fc.property(hello, fc.nat(), (hello, at) => {
         const frame = encodeHello(hello)
         assert.equal(decodeHello(frame.subarray(0, at % (frame.length - 3))), undefined)
       }),
     )
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), bytes => void decodeHello(bytes)))
+    await fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), bytes => void decodeHello(bytes)))
   })
 
-  it('decodes a hello of an older version, with one features byte or none', () => {
-    fc.assert(
+  it('decodes a hello of an older version, with one features byte or none', async () => {
+    await fc.assert(
       fc.property(hello, hello => {
         const frame = encodeHello(hello)
         assert.deepEqual(decodeHello(frame.subarray(0, -1)), { ...hello, features: hello.features & 0xffff })
@@ -40,9 +40,9 @@ describe('the codec for the handshake between nodes (hello and ready frames)', (
     )
   })
 
-  it('does not confuse hello and ready frames', () => {
+  it('does not confuse hello and ready frames', async () => {
     assert.equal(decodeHello(encodeReady()), undefined)
     assert.ok(isReady(encodeReady()))
-    fc.assert(fc.property(hello, hello => assert.equal(isReady(encodeHello(hello)), false)))
+    await fc.assert(fc.property(hello, hello => assert.equal(isReady(encodeHello(hello)), false)))
   })
 })

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { BufferPool } from '../../src/mqtt/connection/buffer-pool.ts'
 import { OutputBuffer } from '../../src/mqtt/connection/output-buffer.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'
@@ -26,8 +26,8 @@ describe('OutputBuffer', () => {
     assert.equal(output.wouldCopy(other, 0), true)
   })
 
-  it('sends bytes in append order, regardless of where they lie in their source buffers', () => {
-    fc.assert(
+  it('sends bytes in append order, regardless of where they lie in their source buffers', async () => {
+    await fc.assert(
       fc.property(fc.array(piece, { maxLength: 40 }), pieces => {
         const sources = [7, 8, 9].map(seed => Uint8Array.from({ length: 4000 }, (_, i) => (i * seed) & 0xff))
         const cursors = [0, 0, 0]

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { generate, type IConnectPacket } from 'mqtt-packet'
 import { configSchema } from '../../src/config/schema.ts'
 import { limits } from '../../core/limits.ts'
@@ -117,7 +117,7 @@ describe('Input of a throttled client', () => {
 })
 
 describe('InputBacklog (bytes read from a throttled client but not yet processed)', () => {
-  it('finds the DISCONNECT and the preceding PINGREQs however the input is chunked, and ignores such bytes inside a payload', () => {
+  it('finds the DISCONNECT and the preceding PINGREQs however the input is chunked, and ignores such bytes inside a payload', async () => {
     const ping = generate({ cmd: 'pingreq' })
     const decoy = fc.nat(200).map(count => publish(Buffer.from('c000e000'.repeat(count), 'hex')))
     const packets = fc.array(fc.oneof(fc.constant(ping), decoy))
@@ -135,7 +135,7 @@ describe('InputBacklog (bytes read from a throttled client but not yet processed
         assert.equal(backlog.hasNormalDisconnect, reasonCode === 0)
       },
     )
-    fc.assert(property, { seed: 1 })
+    await fc.assert(property, { seed: 1 })
   })
 
   it('is full at readAheadBytesMin while all backlogs together exceed readAheadBytesTotalMax', () => {

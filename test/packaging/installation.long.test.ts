@@ -137,7 +137,7 @@ describe('the package, installed in an empty folder', function () {
     await mkdir(project)
     await writeFile(join(project, 'package.json'), '{ "allowScripts": { "node": true } }')
     const npm12 = await installNpm12()
-    await npm12(project, 'install', await pack(), 'node@24')
+    await npm12(project, 'install', await pack(), 'node@26')
     const programs = join(project, 'node_modules/.bin')
     const { stdout } = await run(join(programs, 'node'), [join(programs, 'grapevine'), '--version'])
     assert.match(stdout, /\d+\.\d+\.\d+/)

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { planTransfers, sum, unevenKinds, type NodeLoad } from '../../cli/rebalance/plan.ts'
 
 /** Builds a node from the offline session count of each worker. */
@@ -43,9 +43,9 @@ describe('the rebalance planner', () => {
     assert.deepEqual(planned([node('a', [300, 100, 0]), node('b', [0])]), ['75 a → b', '25 a.w1 → b'])
   })
 
-  it('plans transfers that balance the offline sessions of any cluster, and takes nothing from an empty worker', () => {
+  it('plans transfers that balance the offline sessions of any cluster, and takes nothing from an empty worker', async () => {
     const workerCounts = fc.array(fc.nat(1000), { minLength: 1, maxLength: 4 })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(workerCounts, { minLength: 1, maxLength: 20 }), counts => {
         const nodes = counts.map((offline, index) => node(`n${index}`, offline))
         const plan = planTransfers(nodes, 'offline')

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { TrieLocalIndex } from '../../routing/index/local-index.ts'
 import { TopicHasher } from '../../core/interest-hash.ts'
 import type { LocalDelivery, LocalSubscription } from '../../core/ports/routing.ts'
@@ -20,9 +20,9 @@ describe('A stored subscription list', () => {
     assert.deepEqual(parseList(Buffer.from(formatList(subscriptions) ?? '').toString()), subscriptions)
   })
 
-  it('has the same filter hashes as if the filters were whole', () => {
+  it('has the same filter hashes as if the filters were whole', async () => {
     const [whole, parts] = [new TopicHasher('c'), new TopicHasher('c')]
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit: 'binary' }), fc.array(fc.string()), (prefix, suffixes) => {
         for (const suffix of suffixes) {
           whole.hash(prefix + suffix)
@@ -33,7 +33,7 @@ describe('A stored subscription list', () => {
     )
   })
 
-  it('is matched, announced and unpacked correctly whether or not the index adopts it', () => {
+  it('is matched, announced and unpacked correctly whether or not the index adopts it', async () => {
     let adopted = 0
     const property = fc.property(fc.array(filterSets), sets => {
       const index = new TrieLocalIndex(7)
@@ -68,7 +68,7 @@ describe('A stored subscription list', () => {
       }
       for (const { slot, expected } of sessions) assert.deepEqual(index.unpack(slot), expected)
     })
-    fc.assert(property)
+    await fc.assert(property)
     assert.ok(adopted > 0)
   })
 })

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ChildTable, type NamedNode } from '../../routing/index/child-table.ts'
 
 function find(
@@ -20,8 +20,8 @@ describe('ChildTable', () => {
     hash: fc.constantFrom(0, 1, 2, -1),
   })
 
-  it('finds exactly the entries that were added and not deleted, despite collisions', () => {
-    fc.assert(
+  it('finds exactly the entries that were added and not deleted, despite collisions', async () => {
+    await fc.assert(
       fc.property(fc.array(change, { maxLength: 200 }), changes => {
         const table = new ChildTable<NamedNode>(1)
         const parents = [0, 1, 2, 3].map(number => ({ number: -number, name: '' }))

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Publication } from '../../core/publication.ts'
 import { eligibility } from '../../core/shared-members.ts'
 import { everyGroup, everyGroupBut } from '../../routing/index/every-group.ts'
@@ -21,8 +21,8 @@ const publication = fc.record({
 })
 
 describe('the forward codec', () => {
-  it('round-trips a publication, with expiry as a remaining time', () => {
-    fc.assert(
+  it('round-trips a publication, with expiry as a remaining time', async () => {
+    await fc.assert(
       fc.property(publication, ({ remainingMs, sequence, ...sent }) => {
         const original: Publication = {
           ...sent,
@@ -119,8 +119,8 @@ describe('the forward codec', () => {
     assert.deepEqual(Array.from(frame), [4, 1, ...new Array<number>(16).fill(0), 0, 1, 0x74])
   })
 
-  it('rejects a topic length that exceeds the frame, and never throws on corrupted or truncated frames', () => {
-    fc.assert(
+  it('rejects a topic length that exceeds the frame, and never throws on corrupted or truncated frames', async () => {
+    await fc.assert(
       fc.property(
         publication,
         fc.nat(),

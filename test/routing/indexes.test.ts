@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { LocalDelivery, LocalSubscription } from '../../core/ports/routing.ts'
 import { topicMatches } from '../../core/topic.ts'
 import { TrieLocalIndex } from '../../routing/index/local-index.ts'
@@ -38,8 +38,8 @@ function subscription(
 }
 
 describe('TopicTrie', () => {
-  it('agrees with the reference matcher after any insertions and removals', () => {
-    fc.assert(
+  it('agrees with the reference matcher after any insertions and removals', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(filter, fc.boolean()), { maxLength: 30 }),
         fc.array(topic, { maxLength: 10 }),
@@ -116,8 +116,8 @@ describe('TrieLocalIndex', () => {
     }
   })
 
-  it('returns each matching subscriber once, at its highest QoS, and never a stale result', () => {
-    fc.assert(
+  it('returns each matching subscriber once, at its highest QoS, and never a stale result', async () => {
+    await fc.assert(
       fc.property(fc.array(change, { maxLength: 40 }), changes => {
         const index = new TrieLocalIndex()
         const clients = new Map(['c1', 'c2', 'c3'].map(name => [name, subscriber(name)]))

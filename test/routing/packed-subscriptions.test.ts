@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { FilterSlots } from '../../routing/index/filter-slots.ts'
 import { HashSlots } from '../../core/collections/hash-slots.ts'
 import { TrieLocalIndex } from '../../routing/index/local-index.ts'
@@ -40,7 +40,7 @@ function described(matches: readonly LocalMatch[]): string[] {
 }
 
 describe('TrieLocalIndex with packed subscriptions (the compact form used for offline sessions)', () => {
-  it('matches and announces exactly what an index without packing does', () => {
+  it('matches and announces exactly what an index without packing does', async () => {
     const step = fc.record({
       action: fc.constantFrom('add', 'add', 'remove', 'pack', 'pack', 'add and pack'),
       client: fc.nat(2),
@@ -48,7 +48,7 @@ describe('TrieLocalIndex with packed subscriptions (the compact form used for of
       options: fc.oneof(fc.nat(15), fc.nat(268_435_455)),
       topic: topics,
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60, size: 'max' }), steps => {
         const [index, plain] = [new TrieLocalIndex(7), new TrieLocalIndex(7)]
         const sessions = ['c0', 'c1', 'c2'].map(clientId => ({
@@ -157,7 +157,7 @@ describe('TrieLocalIndex with packed subscriptions (the compact form used for of
 })
 
 describe('FilterSlots', () => {
-  it('finds the slot of every filter, whether prefixes are unique, shared, nested or end within a level', () => {
+  it('finds the slot of every filter, whether prefixes are unique, shared, nested or end within a level', async () => {
     const text = (maxLength: number): fc.Arbitrary<string> =>
       fc.string({ unit: fc.constantFrom('a', 'b', '/', '/'), maxLength })
     const step = fc.record({
@@ -165,7 +165,7 @@ describe('FilterSlots', () => {
       prefix: text(6),
       suffixes: fc.uniqueArray(text(2), { maxLength: 4 }),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40, size: 'max' }), steps => {
         const owners = new Map<string, number>()
         const added = new Map<number, (typeof steps)[number]>()

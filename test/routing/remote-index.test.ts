@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { CountingBloom } from '../../gossip/counting-bloom.ts'
 import { groupPatterns } from '../../gossip/wire/pattern-codec.ts'
 import { bloomTableBytes } from '../../routing/index/bloom-table.ts'
@@ -76,7 +76,7 @@ const topics = ['a', 'a/b', 'x/1', 'x/2', 'x/3', '$SYS/x', '__proto__', 'a//b', 
 const names = ['n0', 'n1', 'n2']
 
 describe('HashedRemoteIndex', () => {
-  it('matches subscribed nodes, and nodes whose filters are unknown, after random sequences of changes', () => {
+  it('matches subscribed nodes, and nodes whose filters are unknown, after random sequences of changes', async () => {
     const node = fc.nat(2)
     const change = fc.oneof(
       {
@@ -87,7 +87,7 @@ describe('HashedRemoteIndex', () => {
       { weight: 1, arbitrary: fc.record({ what: fc.constant('resize'), node, at: fc.nat(3) }) },
       { weight: 1, arbitrary: fc.record({ what: fc.constantFrom('clear', 'forget'), node, at: fc.nat(0) }) },
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(change, { maxLength: 40 }), changes => {
         const index = new HashedRemoteIndex('test')
         const origins = new Map<string, Origin>()

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Compiler } from '../../src/rules/pipeline/expression.ts'
 import { MESSAGE_VARIABLES, MessageScope } from '../../src/rules/pipeline/scope.ts'
 import { textTemplate } from '../../src/rules/pipeline/template.ts'
@@ -49,7 +49,7 @@ describe('values in expressions', () => {
     })
   })
 
-  it('keep every digit of a 64-bit integer that is passed through', () => {
+  it('keep every digit of a 64-bit integer that is passed through', async () => {
     const sources = [
       'json.n',
       'json.?n',
@@ -58,7 +58,7 @@ describe('values in expressions', () => {
       'string(json.n)',
       '[json.n][0]',
     ]
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.bigInt(-(2n ** 63n), 2n ** 64n - 1n),
         fc.constantFrom('a', 'constructor', '__proto__'),

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { rulesSchema } from '../../src/rules/pipeline/rule-schema.ts'
 import { compileRules } from '../../src/rules/pipeline/rule-set.ts'
@@ -153,7 +153,7 @@ describe('JSON Schemas', function () {
       assertVerdicts({ items: { pattern } }, [names], ['[""]'])
   })
 
-  it('match patterns as JavaScript does', () => {
+  it('match patterns as JavaScript does', async () => {
     const atom = fc.constantFrom(
       'a',
       'b+',
@@ -169,7 +169,7 @@ describe('JSON Schemas', function () {
       '(a*)*',
     )
     const text = fc.string({ unit: fc.constantFrom('a', 'b', ' ', '\n', 'é'), maxLength: 5 })
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.string({ unit: atom, maxLength: 5 }),
         fc.array(text, { minLength: 10 }),

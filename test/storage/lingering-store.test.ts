@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { CoalescingPolicy } from '../../core/coalescing-policy.ts'
 import type { Store, StoreOperation } from '../../core/ports/storage/store.ts'
@@ -129,7 +129,7 @@ describe('LingeringStore', () => {
     const step = fc.tuple(fc.boolean(), fc.nat(2), fc.constantFrom(0, 0, 0.3, 1, 1, 3, 60))
     const steps = fc.array(step, { maxLength: 80, size: 'max' })
     return fc.assert(
-      fc.asyncProperty(steps, fc.constantFrom(2, 1000), async (steps, operations) => {
+      fc.property(steps, fc.constantFrom(2, 1000), async (steps, operations) => {
         const { clock, disk, store: lingering } = await open()
         const store = new PacedStore(lingering, { operations, bytes: Infinity })
         const queues = ['a', 'b', 'c'].map(name => ({ name, sequences: [] as number[], acknowledged: 0 }))

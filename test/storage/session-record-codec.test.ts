@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { crc32 } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { GrapevineError } from '../../core/errors.ts'
 import type { QueuedRecord, StoredQueueEntry } from '../../core/ports/storage/session-journal.ts'
 import type { QoS } from '../../core/qos.ts'
@@ -66,8 +66,8 @@ const wills = record({
 }).map(({ lostAtMs, ...rest }) => (lostAtMs === undefined ? rest : { ...rest, lostAtMs }))
 
 describe('session record codec', () => {
-  it('round-trips sessions', () => {
-    fc.assert(
+  it('round-trips sessions', async () => {
+    await fc.assert(
       fc.property(text, sessions, (key, record) => {
         assert.deepEqual(decodeSession(key, encodeSession(key, record), 'c'), {
           session: { clientId: 'c', ...record },
@@ -83,8 +83,8 @@ describe('session record codec', () => {
     assert.equal(decodeSession('key', record, 'c').isOver, true)
   })
 
-  it('round-trips subscriptions', () => {
-    fc.assert(
+  it('round-trips subscriptions', async () => {
+    await fc.assert(
       fc.property(text, subscriptions, (key, record) => {
         assert.deepEqual(decodeSubscription(key, 'a', encodeSubscription(key, record)), {
           ...record,
@@ -94,16 +94,16 @@ describe('session record codec', () => {
     )
   })
 
-  it('round-trips queued messages', () => {
-    fc.assert(
+  it('round-trips queued messages', async () => {
+    await fc.assert(
       fc.property(text, queued, (key, record) => {
         assert.deepEqual(plain(decodedMessage(key, encodeQueued(key, record))), plain(record))
       }),
     )
   })
 
-  it('round-trips wills', () => {
-    fc.assert(
+  it('round-trips wills', async () => {
+    await fc.assert(
       fc.property(text, wills, (key, record) => {
         assert.deepEqual(plain(decodeWill(key, encodeWill(key, record))), plain(record))
       }),

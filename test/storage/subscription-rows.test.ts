@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import type { SubscriptionRecord } from '../../core/ports/storage/session-journal.ts'
 import { MemoryStore } from '../../sim/ports/memory-store.ts'
@@ -45,7 +45,7 @@ describe('The stored subscriptions of a session', function () {
   this.timeout(60_000)
 
   it('survive any sequence of changes, conversions and restarts, and are deleted with the session', async () => {
-    const property = fc.asyncProperty(fc.array(steps, { minLength: 20 }), async sequence => {
+    const property = fc.property(fc.array(steps, { minLength: 20 }), async sequence => {
       const { store, keys, ...lab } = open()
       let { journal } = lab
       const expected = new Map<string, SubscriptionRecord>()
@@ -105,7 +105,7 @@ describe('The stored subscriptions of a session', function () {
 
   it('are staged with one write per snapshot frame', async () => {
     const frames = fc.array(fc.array(subscriptions), { maxLength: 3 })
-    const property = fc.asyncProperty(frames, async sent => {
+    const property = fc.property(frames, async sent => {
       const { journal, store, keys } = open()
       const before = journal.beginStaged(session('c'), { nodeId: 'n', token: { epoch: 1, revision: 1 } })
       for (const frame of sent)

@@ -39,7 +39,7 @@ export class RawClient {
     this.#socket = socket
     this.version = version
     socket.setNoDelay(true)
-    socket.on('data', chunk => this.#onData(chunk))
+    socket.on('data', (chunk: Buffer) => this.#onData(chunk))
     // Ignore a connection reset: the tests only check that the broker ended the connection.
     socket.on('error', () => {})
     socket.on('end', () => socket.end())

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 /** Few distinct levels, so that random filters often match random topics. */
 const level = fc.constantFrom('a', 'b', '', '$SYS', 'é')

@@ -56,6 +56,7 @@ describeNative('clients on other TLS libraries', function () {
           )
           const child = spawn(program, args, { stdio: ['pipe', 'pipe', 'inherit'] })
           const exited = once(child, 'exit')
+          // @ts-expect-error -- Node.js documents a pair of its own streams, but its types allow only web streams
           const stream = Duplex.from({ readable: child.stdout, writable: child.stdin })
           const client = new MqttClient(() => stream, { protocolVersion: 5, reconnectPeriod: 0 })
           try {

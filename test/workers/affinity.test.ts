@@ -4,10 +4,11 @@ import { connect as connectTcp, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { connect as connectTls, type ConnectionOptions } from 'node:tls'
 import { generate } from 'mqtt-packet'
-import { createWebSocketStream, WebSocket } from 'ws'
+import { createWebSocketStream } from 'ws'
 import type { SessionDetailsView } from '../../src/schemas/admin/sessions.ts'
 import { CBC_ONLY } from '../listeners/native/echo-listener.ts'
 import { Certificates } from '../listeners/support/certificates.ts'
+import { webSocketOver } from '../listeners/support/peers.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 
 interface VisitOptions extends Pick<ConnectionOptions, 'session' | 'maxVersion' | 'ciphers'> {
@@ -79,9 +80,7 @@ describe('TLS and WebSocket clients of a node with two workers', function () {
     const socket = secure ?? raw
     const headers = forwardedFor === undefined ? {} : { 'X-Forwarded-For': forwardedFor }
     const stream =
-      url.protocol === 'mqtts:'
-        ? socket
-        : createWebSocketStream(new WebSocket(url, 'mqtt', { createConnection: () => socket, headers }))
+      url.protocol === 'mqtts:' ? socket : createWebSocketStream(webSocketOver(socket, url, { headers }))
     stream.write(generate({ cmd: 'connect', clientId, clean: false }))
     const [connack] = (await once(stream, 'data')) as [Buffer]
     assert.equal(connack[3], 0)

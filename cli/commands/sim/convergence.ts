@@ -40,9 +40,8 @@ export const convergenceCommand = defineCommand({
       .wrap(Math.min(HELP_COLUMNS, io().stdout.columns || HELP_COLUMNS))
   },
   handler: async argv => {
-    // The Bloom filters of 300 members take gigabytes, and Node 24 would begin a full garbage collection whenever they have grown a little.
-    if (process.versions.node.startsWith('24.'))
-      setFlagsFromString('--external-memory-accounted-in-global-limit')
+    // The Bloom filters of 300 members take gigabytes, and V8 would begin a full garbage collection whenever they have grown a little.
+    setFlagsFromString('--external-memory-accounted-in-global-limit')
     const { converge } = await import('../../../sim/convergence/convergence-command.ts')
     const constants = await constantsOf(argv.constants)
     const input = {

@@ -7,15 +7,11 @@ import type { MappedDefinition } from '../mapping/mapping.ts'
 import { httpSchema, kafkaSchema, kafkaSourceSchema, postgresSchema } from './sink-schemas.ts'
 
 export const sinkTypes = [
-  defineSink(kafkaSchema, () => {
-    checkKafkaRuntime()
-    return import('./kafka-sink.ts')
-  }),
+  defineSink(kafkaSchema, () => import('./kafka-sink.ts')),
   defineSink(postgresSchema, () => import('./postgres-sink.ts')),
   defineSink(httpSchema, () => import('./http-sink.ts')),
   defineConnectorType(kafkaSourceSchema, {
     async createDriver(definition, context) {
-      checkKafkaRuntime()
       return new (await import('./kafka-source.ts')).KafkaSource(definition, context)
     },
   }),
@@ -36,14 +32,4 @@ function defineSink<Schema extends z.ZodObject & z.ZodType<MappedDefinition>>(
       return withMapping(definition, { open: events => driver.open(definition, context, events) })
     },
   })
-}
-
-/** Throws if this Node.js version is too old for the Kafka client, which needs a later one than the broker does. */
-// eslint-disable-next-line no-restricted-globals -- the version of the runtime is a constant, not configuration
-export function checkKafkaRuntime(version = process.versions.node): void {
-  const [major = 0, minor = 0] = version.split('.').map(Number)
-  if (major > 24 || (major === 24 && minor >= 6) || (major === 22 && minor >= 22)) return
-  throw new Error(
-    `the Kafka client needs Node.js 22.22 or 24.6 or later, but this node runs ${version}; upgrade Node.js on every node`,
-  )
 }

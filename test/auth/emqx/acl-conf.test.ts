@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { ClientRights } from '../../../core/ports/access-policy.ts'
 import { ClientAcl } from '../../../src/auth/client-acl.ts'
 import { CachedRights } from '../../../src/auth/client-rules.ts'
@@ -208,7 +208,7 @@ describe("EMQX's acl.conf", () => {
     const rules = fc.array(fc.tuple(fc.constantFrom('allow', 'deny'), who, action, topic), { maxLength: 5 })
     const samples = fc.array(fc.tuple(topics, filters), { minLength: 20, maxLength: 20 })
     await fc.assert(
-      fc.asyncProperty(rules, samples, async (list, probes) => {
+      fc.property(rules, samples, async (list, probes) => {
         const textOf = (side: 0 | 1): string =>
           `${list.map(([permission, w, a, t]) => `{${permission}, ${w[side]}, ${a[side]}, [${t[side]}]}.\n`).join('')}{allow, all, all, ["a/#"]}.`
         const actual = await rightsOf(textOf(0), 'u')

@@ -3,7 +3,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { TermError } from '../../../src/auth/emqx/erlang-terms.ts'
 import { damagedFiles, parseTerms, termFiles, type Value } from './term-arbitraries.ts'
 
@@ -42,7 +42,7 @@ describe("Erlang terms, compared with Erlang's file:consult", function () {
   }
 
   it('are equal for valid files', async () => {
-    const sources = fc.sample(termFiles, 2000).map(({ source }) => source)
+    const sources = (await fc.sample(termFiles, { numRuns: 2000 })).map(({ source }) => source)
     const expected = await consult(sources)
     for (const [index, source] of sources.entries())
       assert.deepEqual(parseTerms(source), expected[index], source)
@@ -50,7 +50,7 @@ describe("Erlang terms, compared with Erlang's file:consult", function () {
 
   it('are equal for each damaged file that the parser accepts', async () => {
     const accepted = new Map<string, Value[]>()
-    for (const source of fc.sample(damagedFiles, 10_000)) {
+    for (const source of await fc.sample(damagedFiles, { numRuns: 10_000 })) {
       try {
         accepted.set(source, parseTerms(source))
       } catch (error) {

@@ -1,15 +1,17 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { TermError } from '../../../src/auth/emqx/erlang-terms.ts'
 import { damagedFiles, parseTerms, termFiles } from './term-arbitraries.ts'
 
 describe('Erlang terms', () => {
-  it('are read whatever their layout, comments and escape sequences', () => {
-    fc.assert(fc.property(termFiles, ({ source, value }) => assert.deepEqual(parseTerms(source), value)))
+  it('are read whatever their layout, comments and escape sequences', async () => {
+    await fc.assert(
+      fc.property(termFiles, ({ source, value }) => assert.deepEqual(parseTerms(source), value)),
+    )
   })
 
-  it('are either read or refused with one of their lines if the file is damaged', () => {
-    fc.assert(
+  it('are either read or refused with one of their lines if the file is damaged', async () => {
+    await fc.assert(
       fc.property(damagedFiles, source => {
         try {
           parseTerms(source)

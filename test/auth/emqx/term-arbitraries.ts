@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { TermReader, type Term } from '../../../src/auth/emqx/erlang-terms.ts'
 
 /** A term as JSON. As in Erlang, a string is a list of code points. */

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { matchScenarios } from '../../../bench/calls/calls-scenarios.ts'
 import { localMatchFigures } from '../../../bench/calls/local-match.ts'
-import { cpuMicros } from '../../../bench/calls/measured-calls.ts'
 import { remoteMatchFigures } from '../../../bench/calls/remote-match.ts'
 
 /** Returns a scenario's sorted metric keys, except `published*` (another broker's figures). Asserts that budgeted metrics exist. */
@@ -32,15 +31,5 @@ describe('the microbenchmark scenarios', () => {
       (4 * 2 ** 15) / 8 / 1e6,
       'one bit per position and node, in groups of four nodes',
     )
-  })
-
-  it('measure CPU time on a Node.js without threadCpuUsage', () => {
-    const { threadCpuUsage } = process
-    Object.assign(process, { threadCpuUsage: undefined })
-    try {
-      assert.ok(cpuMicros() > 0)
-    } finally {
-      Object.assign(process, { threadCpuUsage })
-    }
   })
 })

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import mqttPacket, { type Packet } from 'mqtt-packet'
 import {
   acknowledgementHead,
@@ -23,8 +23,8 @@ function decode(bytes: Uint8Array, protocolVersion: number): Packet[] {
 
 describe('bench mqtt-packets', () => {
   for (const version of [4, 5] as const) {
-    it(`encodes a CONNECT that mqtt-packet understands, version ${version}`, () => {
-      fc.assert(
+    it(`encodes a CONNECT that mqtt-packet understands, version ${version}`, async () => {
+      await fc.assert(
         fc.property(fc.string({ minLength: 1, maxLength: 300 }), fc.boolean(), (clientId, cleanSession) => {
           const [packet] = decode(encodeConnect({ version, clientId, cleanSession }), version)
           assert(packet?.cmd === 'connect')

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import mqttPacket, { type Packet } from 'mqtt-packet'
 import { PacketScanner, type PacketSink } from '../../../bench/load/packet-scanner.ts'
 
@@ -69,9 +69,9 @@ function expectedPackets(protocolVersion: 4 | 5): fc.Arbitrary<[Buffer, unknown[
 
 describe('PacketScanner', () => {
   for (const version of [4, 5] as const) {
-    it(`reads packets encoded by mqtt-packet and split into arbitrary chunks, version ${version}`, () => {
+    it(`reads packets encoded by mqtt-packet and split into arbitrary chunks, version ${version}`, async () => {
       const cuts = fc.array(fc.integer({ min: 1, max: 700 }), { minLength: 1, maxLength: 20 })
-      fc.assert(
+      await fc.assert(
         fc.property(fc.array(expectedPackets(version), { maxLength: 12 }), cuts, (packets, sizes) => {
           const stream = Buffer.concat(packets.map(([bytes]) => bytes))
           const sink = new RecordingSink()

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { DIRECTIVES } from '../../../src/config/mosquitto/directives.ts'
 import { crossFieldFaults } from '../../../src/config/cross-field-rules.ts'
 import { configSchema } from '../../../src/config/schema.ts'
@@ -82,7 +82,7 @@ describe('the mosquitto.conf parser on arbitrary input', () => {
     const start = fc.constantFrom('', 'listener 1883', 'per_listener_settings true\nlistener 1883')
     let converted = 0
     await fc.assert(
-      fc.asyncProperty(start, fc.array(line), async (first, lines) => {
+      fc.property(start, fc.array(line), async (first, lines) => {
         if (await convertsOrExplains([first, ...lines].join('\n'))) converted++
       }),
       { seed: 1883, numRuns: 1500 },
@@ -91,7 +91,7 @@ describe('the mosquitto.conf parser on arbitrary input', () => {
   })
 
   it('gives a valid configuration or errors with line numbers for random bytes', async () => {
-    const property = fc.asyncProperty(fc.uint8Array({ size: 'medium' }), async bytes => {
+    const property = fc.property(fc.uint8Array({ size: 'medium' }), async bytes => {
       await convertsOrExplains(bytes)
     })
     await fc.assert(property, { seed: 1883, numRuns: 300 })

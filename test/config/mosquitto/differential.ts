@@ -4,7 +4,7 @@ import { execFileSync, spawn } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir, userInfo } from 'node:os'
 import { join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import mqtt, { type IClientOptions } from 'mqtt'
 import { freePorts } from '../../../bench/peers/free-ports.ts'
 import { readConf } from '../../../src/config/mosquitto/conf-files.ts'
@@ -244,7 +244,7 @@ export async function compareWithMosquitto(seed: number, count: number): Promise
   const bench = new Bench()
   try {
     let compared = 0
-    for (const given of fc.sample(setup, { seed, numRuns: count, unbiased: true }))
+    for (const given of await fc.sample<Setup>(setup, { seed, numRuns: count, plugins: [fc.unbiased()] }))
       if (await bench.compare(given)) compared++
     assert.ok(compared >= count / 3, `only ${compared} of ${count} configurations were compared`)
   } finally {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { NumericMap, produceV11 } from '@platformatic/kafka'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { encodeRequest } from '../../../src/connectors/sinks/kafka-encoder.ts'
 
 const bytes = fc
@@ -24,7 +24,7 @@ describe('the encoder of Kafka Produce requests', () => {
     const sequences = new NumericMap([['lake:1', 70_000]])
     const compressions = fc.constantFrom('none', 'gzip', 'snappy', 'lz4', 'zstd')
     await fc.assert(
-      fc.asyncProperty(fc.array(record, { minLength: 1 }), compressions, async (records, compression) => {
+      fc.property(fc.array(record, { minLength: 1 }), compressions, async (records, compression) => {
         const options = { compression, sequences, producerId: 7n, producerEpoch: 3 }
         const own = await encodeRequest(-1, 5000, records, options)
         const expected = await produceV11.createRequestAsync(-1, 5000, records, options)

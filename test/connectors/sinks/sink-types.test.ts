@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { connectorSchema } from '../../../src/connectors/types/connector-types.ts'
-import { checkKafkaRuntime } from '../../../src/connectors/sinks/sink-types.ts'
 
 const kafka = { type: 'kafka', brokers: ['k.example:9092', '[::1]:9093'], topic: 'a.b' }
 const postgres = { type: 'postgres', url: 'postgresql://me%40corp@db.example:5433/iot', table: 'iot.Raw' }
@@ -43,12 +42,5 @@ describe('sink definitions', () => {
       ['secretFile', { ...http, secretFile: '../key' }],
     ] as const)
       assert.equal(parse(keys).error?.issues[0]?.path.join('.'), path)
-  })
-
-  it('of type kafka require a Node.js version that the Kafka client supports', () => {
-    for (const version of ['22.18.0', '23.11.0', '24.5.0'])
-      assert.throws(() => checkKafkaRuntime(version), new RegExp(`needs Node.js 22.22 .* runs ${version}`))
-    for (const version of ['22.22.0', '24.6.0', '26.0.0'])
-      assert.doesNotThrow(() => checkKafkaRuntime(version))
   })
 })

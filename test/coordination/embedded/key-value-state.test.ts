@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { KeyValueState } from '../../../coordination/embedded/key-value-state.ts'
 import { WatchHub } from '../../../coordination/embedded/watch-hub.ts'
 import type { CoordinationEntry } from '../../../core/ports/coordination-store.ts'
@@ -10,14 +10,14 @@ describe('KeyValueState', () => {
     state.transact({ compare: [], success: [{ type: 'put', key, value }], failure: [] })
   }
 
-  it('returns the keys with a prefix in UTF-8 byte order after random puts and deletes', () => {
+  it('returns the keys with a prefix in UTF-8 byte order after random puts and deletes', async () => {
     const key = fc.string({
       unit: fc.constantFrom('a', 'b', '/', 'é', '\uffee', '😀'),
       minLength: 1,
       maxLength: 6,
     })
     const step = fc.record({ key, isPut: fc.boolean() })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), key, (steps, prefix) => {
         const state = new KeyValueState()
         const model = new Set<string>()

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { PositionSet } from '../../../core/collections/position-set.ts'
 
 describe('PositionSet', () => {
-  it('behaves like a sorted set for any sequence of adds and deletes', () => {
+  it('behaves like a sorted set for any sequence of adds and deletes', async () => {
     const steps = fc.array(fc.tuple(fc.boolean(), fc.nat(24)), { maxLength: 80 })
-    fc.assert(
+    await fc.assert(
       fc.property(steps, steps => {
         const set = new PositionSet()
         const model = new Set<number>()

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ShortMap } from '../../../core/collections/short-map.ts'
 
 describe('ShortMap', () => {
-  it('behaves like a Map, including iteration order, at any size', () => {
+  it('behaves like a Map, including iteration order, at any size', async () => {
     const key = fc.integer({ min: 0, max: 25 }).map(number => `key ${number}`)
     const step = fc.record({ key, what: fc.constantFrom('set', 'set', 'set', 'delete') })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 80 }), steps => {
         const map = new ShortMap<number>()
         const model = new Map<string, number>()

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { publisherKeyOf, RetainedOrigins } from '../../../core/retained/retained-origin.ts'
 
 describe('RetainedOrigins', () => {
   const origins = new RetainedOrigins()
 
-  it('produces a positive safe integer that contains the publisher key (a hash of the client id), for any incarnation', () => {
-    fc.assert(
+  it('produces a positive safe integer that contains the publisher key (a hash of the client id), for any incarnation', async () => {
+    await fc.assert(
       fc.property(fc.string({ minLength: 1 }), fc.nat({ max: 2 ** 52 - 1 }), (clientId, incarnation) => {
         const origin = origins.originOf(clientId, incarnation)
         assert(Number.isSafeInteger(origin) && origin > 0)

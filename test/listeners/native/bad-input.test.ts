@@ -3,7 +3,7 @@ import { constants, randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises'
 import type { TLSSocket } from 'node:tls'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { TlsOptions } from '../../../src/listeners/listener.ts'
 import { Certificates } from '../support/certificates.ts'
 import { describeBothEngines } from '../support/tls-engines.ts'
@@ -186,20 +186,15 @@ describeBothEngines('A TLS listener under bad input', function (engine) {
     const servedCount = echo.served.length
     const edits = fc.array(fc.tuple(fc.noBias(fc.nat()), fc.nat(255)), { minLength: 1, maxLength: 4 })
     const cut = fc.oneof({ arbitrary: fc.constant(Infinity), weight: 5 }, fc.integer({ min: 4, max: 500 }))
-    const property = fc.asyncProperty(
-      fc.constantFrom(...hellos),
-      edits,
-      cut,
-      async (hello, changes, length) => {
-        const message = Buffer.from(hello.subarray(5, 5 + length))
-        for (const [at, byte] of changes) message[at % message.length] = byte
-        message.writeUIntBE(message.length - 4, 1, 3) // keeps the server from waiting for more
-        const raw = tcpClient(port).on('data', () => raw.resetAndDestroy())
-        raw.write(handshakeRecords(message, message.length))
-        await closed(raw)
-        assert.doesNotMatch(echo.failures.at(-1) ?? '', /internal error/)
-      },
-    )
+    const property = fc.property(fc.constantFrom(...hellos), edits, cut, async (hello, changes, length) => {
+      const message = Buffer.from(hello.subarray(5, 5 + length))
+      for (const [at, byte] of changes) message[at % message.length] = byte
+      message.writeUIntBE(message.length - 4, 1, 3) // keeps the server from waiting for more
+      const raw = tcpClient(port).on('data', () => raw.resetAndDestroy())
+      raw.write(handshakeRecords(message, message.length))
+      await closed(raw)
+      assert.doesNotMatch(echo.failures.at(-1) ?? '', /internal error/)
+    })
     await fc.assert(property, { numRuns: 2000 })
     assert.equal(echo.served.length, servedCount)
   })

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { connect as connectTcp, type Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
-import { WebSocket } from 'ws'
+import { WebSocket, type ClientOptions } from 'ws'
 import type { ByteStreamPeer } from '../../contract/byte-stream-contract.ts'
 
 /** Connects to a listener's URL, whatever its protocol, and sends `proxyHeader` first. */
@@ -16,10 +16,17 @@ export async function connectPeer(url: string, proxyHeader?: Buffer): Promise<By
     await once(socket, 'secureConnect')
   }
   if (protocol.startsWith('mqtt')) return new SocketPeer(socket, raw)
-  const webSocket = new WebSocket(url, 'mqtt', { createConnection: () => socket, perMessageDeflate: false })
+  const webSocket = webSocketOver(socket, url, { perMessageDeflate: false })
   const peer = new WebSocketPeer(webSocket, socket, raw)
   await once(webSocket, 'open')
   return peer
+}
+
+/** Opens a WebSocket on a socket that is already connected. */
+export function webSocketOver(socket: Socket, url: string | URL, options: ClientOptions): WebSocket {
+  // Node's HTTP client refuses a socket with unread input, even if that is only a ServerHello or a session ticket.
+  Object.assign((socket as Socket & { _handle: object })._handle, { hasPendingRead: () => false })
+  return new WebSocket(url, 'mqtt', { ...options, createConnection: () => socket })
 }
 
 class SocketPeer implements ByteStreamPeer {

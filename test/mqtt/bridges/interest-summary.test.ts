@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { topicMatches } from '../../../core/topic.ts'
 import { InterestSummary } from '../../../src/mqtt/bridges/interest-summary.ts'
 
@@ -13,13 +13,13 @@ const numbered = (count: number, name: (i: number) => string): string[] =>
   Array.from({ length: count }, (_, i) => name(i))
 
 describe('an interest summary (the bounded set of topic filters that is sent to a linked cluster)', () => {
-  it('matches the same non-$ topics as its filters after encoding and decoding, while it is small', () => {
+  it('matches the same non-$ topics as its filters after encoding and decoding, while it is small', async () => {
     const levels = (...choices: string[]) =>
       fc.array(fc.constantFrom(...choices), { minLength: 1, maxLength: 3 })
     const filter = fc
       .tuple(levels('a', 'b', '+', ''), fc.constantFrom('', '', '/#'))
       .map(([start, end]) => start.join('/') + end)
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(filter), levels('a', 'b', ''), (filters, topicLevels) => {
         const topic = topicLevels.join('/')
         const decoded = InterestSummary.decode(Buffer.from(summaryOf(filters).encode()))

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { generate, type Packet } from 'mqtt-packet'
 import { limits } from '../../../core/limits.ts'
 import { InputBacklog } from '../../../src/mqtt/connection/input-backlog.ts'
@@ -167,7 +167,7 @@ describe('a subscriber whose publishes wait for a slow subscriber', () => {
 })
 
 describe('the acknowledgements in an InputBacklog', () => {
-  it('are found however the input is chunked, and not inside a payload', () => {
+  it('are found however the input is chunked, and not inside a payload', async () => {
     const types = { puback: 4, pubrec: 5, pubrel: 6, pubcomp: 7 }
     const acknowledgement = fc.record({
       cmd: fc.constantFrom('puback', 'pubrec', 'pubrel', 'pubcomp'),
@@ -193,7 +193,7 @@ describe('the acknowledgements in an InputBacklog', () => {
         )
       },
     )
-    fc.assert(property, { seed: 1 })
+    await fc.assert(property, { seed: 1 })
   })
 
   it('are sought only up to readAheadHeldBytesMax, and up to the ordinary limit once all backlogs reach their total', () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { generate, parser, type IConnectPacket, type Packet } from 'mqtt-packet'
 import { decodeConnect, type ConnectPacket } from '../../../src/mqtt/wire/connect-decoder.ts'
 
@@ -100,7 +100,7 @@ describe('decodeConnect', () => {
     { requiredKeys: [] },
   )
 
-  it('agrees with mqtt-packet for MQTT 3.1, 3.1.1 and 5.0', () => {
+  it('agrees with mqtt-packet for MQTT 3.1, 3.1.1 and 5.0', async () => {
     const packet = fc.oneof(
       fc
         .tuple(plain, optional(will), fc.constantFrom(3 as const, 4 as const), fc.boolean())
@@ -119,7 +119,7 @@ describe('decodeConnect', () => {
           ...(sent && { will: { ...sent[0], properties: sent[1] } }),
         })),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(packet, sent => {
         const encoded = encode(sent)
         assert.deepEqual(decode(encoded), read(encoded))

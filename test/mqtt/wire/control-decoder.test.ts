@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { generate, type Packet } from 'mqtt-packet'
 import { decodeControl } from '../../../src/mqtt/wire/control-decoder.ts'
 
@@ -20,7 +20,7 @@ function assertDecodes(packet: Packet, protocolVersion: 3 | 4 | 5, expected: obj
 }
 
 describe('decodeControl, compared with mqtt-packet', () => {
-  it('decodes SUBSCRIBE, with the options and identifier only in MQTT 5', () => {
+  it('decodes SUBSCRIBE, with the options and identifier only in MQTT 5', async () => {
     const subscription = fc.record({
       topic: text,
       qos: level,
@@ -30,7 +30,7 @@ describe('decodeControl, compared with mqtt-packet', () => {
     })
     const list = fc.array(subscription, { minLength: 1 })
     const identifier = fc.integer({ min: 1, max: 268_435_455 })
-    fc.assert(
+    await fc.assert(
       fc.property(
         version,
         messageId,
@@ -52,17 +52,17 @@ describe('decodeControl, compared with mqtt-packet', () => {
     )
   })
 
-  it('decodes UNSUBSCRIBE', () => {
+  it('decodes UNSUBSCRIBE', async () => {
     const fields = fc.record({ messageId, unsubscriptions: fc.array(text, { minLength: 1 }) })
-    fc.assert(
+    await fc.assert(
       fc.property(version, fields, (version, fields) =>
         assertDecodes({ cmd: 'unsubscribe', ...fields }, version, fields),
       ),
     )
   })
 
-  it('decodes DISCONNECT', () => {
-    fc.assert(
+  it('decodes DISCONNECT', async () => {
+    await fc.assert(
       fc.property(
         fc.constantFrom(0, 4, 0x80, 0x98),
         fc.nat(2 ** 32 - 1),
@@ -78,8 +78,8 @@ describe('decodeControl, compared with mqtt-packet', () => {
     )
   })
 
-  it('decodes AUTH', () => {
-    fc.assert(
+  it('decodes AUTH', async () => {
+    await fc.assert(
       fc.property(
         fc.constantFrom(0x18, 0x19),
         text,

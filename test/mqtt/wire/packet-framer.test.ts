@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { PacketFramer, type PacketSink, type SinkAction } from '../../../src/mqtt/wire/packet-framer.ts'
 
 /** Encodes one packet with the given first byte and body length. The body bytes count up from 0, modulo 256. */
@@ -45,9 +45,9 @@ describe('PacketFramer', () => {
     assert.equal(sink.packets.length, 4)
   })
 
-  it('emits the same packets however the bytes are chunked', () => {
+  it('emits the same packets however the bytes are chunked', async () => {
     const answers = fc.constantFrom<SinkAction>('continue', 'pause', 'retry')
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(fc.integer({ min: 0, max: 255 }), fc.integer({ min: 0, max: 300 })), {
           maxLength: 12,

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { generate } from 'mqtt-packet'
 import { PlainPacketDecoder } from '../../../src/mqtt/wire/plain-packet-decoder.ts'
 
@@ -49,7 +49,7 @@ describe('PlainPacketDecoder', () => {
       assert.equal(decoder.read(bytes, 0, isVersion5), undefined, what)
   })
 
-  it('never throws or returns a packet that ends beyond the input, for random and corrupted bytes', () => {
+  it('never throws or returns a packet that ends beyond the input, for random and corrupted bytes', async () => {
     const bytes = fc.oneof(
       fc.uint8Array({ maxLength: 40 }),
       fc.tuple(fc.nat(20), fc.integer({ min: 0, max: 255 }), fc.nat(30)).map(([at, value, cut]) => {
@@ -58,7 +58,7 @@ describe('PlainPacketDecoder', () => {
         return broken.subarray(0, cut)
       }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, fc.boolean(), (bytes, isVersion5) => {
         const read = decoder.read(bytes, 0, isVersion5)
         if (read !== undefined) assert.ok(read.packet.end <= bytes.length)

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { generate, parser, type IPublishPacket } from 'mqtt-packet'
 import type { QoS } from '../../../core/qos.ts'
 import type { ProtocolVersion } from '../../../src/mqtt/wire/packet-types.ts'
@@ -50,9 +50,9 @@ const publish = fc.record({
 })
 
 describe('PublishDecoder and PublishEncoder', () => {
-  it('agree with mqtt-packet when decoding and encoding', () => {
+  it('agree with mqtt-packet when decoding and encoding', async () => {
     const decoder = new PublishDecoder(128)
-    fc.assert(
+    await fc.assert(
       fc.property(version, publish, (level, sent) => {
         const bytes = generate({ cmd: 'publish', dup: false, ...sent }, { protocolVersion: level })
         assert.equal(decoder.decode(bytes, 0, bodyStart(bytes), bytes.length, level), undefined)
@@ -89,8 +89,8 @@ describe('PublishDecoder and PublishEncoder', () => {
     )
   })
 
-  it('produce the same bytes with write(), used for the first subscriber, as with encode()', () => {
-    fc.assert(
+  it('produce the same bytes with write(), used for the first subscriber, as with encode()', async () => {
+    await fc.assert(
       fc.property(version, publish, fc.nat(100), (level, { topic, payload, qos, retain }, start) => {
         const publication = {
           topic,
@@ -161,9 +161,9 @@ describe('PublishDecoder and PublishEncoder', () => {
     assert.equal(packets[0], packets[1])
   })
 
-  it('never throw or return a payload longer than the packet body when decoding arbitrary bytes', () => {
+  it('never throw or return a payload longer than the packet body when decoding arbitrary bytes', async () => {
     const decoder = new PublishDecoder(128)
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ minLength: 2, maxLength: 80 }), version, (bytes, level) => {
         const first = bytes[0] ?? 0
         bytes[0] = 0x30 | (first & 15)

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { CountingBloom } from '../../../gossip/counting-bloom.ts'
 import type { ForwardQueueStatus } from '../../../routing/forward/forwarder-stats.ts'
 import { TrieLocalIndex } from '../../../routing/index/local-index.ts'
@@ -170,14 +170,14 @@ describe('RoutingInspector', () => {
     assert.ok(exact !== undefined && exact.falsePositiveRate < 1e-6)
   })
 
-  it('lists exactly the nodes that the remote index matches, for random subscriptions', () => {
+  it('lists exactly the nodes that the remote index matches, for random subscriptions', async () => {
     const filter = fc.constantFrom('a', 'a/b', 'a/+', '#', '+/b', 'x')
     const interest = fc.record({
       known: fc.boolean(),
       exact: fc.subarray(['a', 'a/b', 'x']),
       patterns: fc.array(filter),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(interest, { maxLength: 4 }), nodes => {
         const node = new Inspected()
         nodes.forEach(({ known, exact, patterns }, i) => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import {
@@ -357,7 +357,7 @@ describe('retained messages after an absence that outlasts tombstones', () => {
       fc.record({ remove: fc.nat() }),
       fc.record({ wait: fc.constant(true) }),
     )
-    const property = fc.asyncProperty(fc.array(step, { maxLength: 25, size: 'max' }), async steps => {
+    const property = fc.property(fc.array(step, { maxLength: 25, size: 'max' }), async steps => {
       reset()
       const expected = new Set<string>()
       for (const [index, next] of steps.entries()) {

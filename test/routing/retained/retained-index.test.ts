@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { TopicTreeRetainedIndex } from '../../../routing/retained/retained-index.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { Publication } from '../../../core/publication.ts'
@@ -17,8 +17,8 @@ const filter = fc
   .filter(text => text.length > 0)
 
 describe('TopicTreeRetainedIndex', () => {
-  it('agrees with the reference matcher, without duplicates, after random insertions and deletions', () => {
-    fc.assert(
+  it('agrees with the reference matcher, without duplicates, after random insertions and deletions', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(topic, fc.nat(4)), { maxLength: 40 }),
         fc.array(filter, { maxLength: 10 }),
@@ -92,9 +92,9 @@ describe('TopicTreeRetainedIndex', () => {
       assert.ok(['b/3', 'b/4'].includes(found.topic), found.topic)
   })
 
-  it('returns every matching message that exists throughout a walk, despite concurrent changes', () => {
+  it('returns every matching message that exists throughout a walk, despite concurrent changes', async () => {
     const change = fc.tuple(fc.boolean(), topic, fc.boolean())
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.uniqueArray(topic, { maxLength: 12 }),
         filter,
@@ -157,11 +157,11 @@ describe('TopicTreeRetainedIndex', () => {
     assert.equal(count, 100_000)
   })
 
-  it('keeps the metadata of messages whose payload is on disk or on another node, and lists each topic in one anti-entropy bucket', () => {
+  it('keeps the metadata of messages whose payload is on disk or on another node, and lists each topic in one anti-entropy bucket', async () => {
     const stamped = (topic: string, time: number, more: object): RetainedEntry => {
       return { ...retained(topic, 0), qos: 1, stamp: { time, origin: 2 ** 52 + 7 }, ...more }
     }
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(topic, fc.nat(3), fc.nat(1)), { maxLength: 60 }), changes => {
         const index = new TopicTreeRetainedIndex(7)
         index.reserve(changes.length)

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { FramePump } from '../../../routing/wire/frame-pump.ts'
 import { decodeRetainedFrame, encodeRetainedFrame } from '../../../routing/wire/retained-frame-codec.ts'
 import type { RetainedFrame } from '../../../routing/wire/retained-frame-codec.ts'
@@ -305,8 +305,8 @@ describe('frames of the retained channel', () => {
   const stamp = fc.record({ time: fc.maxSafeNat(), origin: fc.maxSafeNat() }, { noNullPrototype: true })
   const topic = fc.string({ unit: 'grapheme', maxLength: 30 })
 
-  it('round-trip for lists of stored message versions ("have") and of requested topics ("want")', () => {
-    fc.assert(
+  it('round-trip for lists of stored message versions ("have") and of requested topics ("want")', async () => {
+    await fc.assert(
       fc.property(
         fc.nat(4095),
         fc.array(fc.record({ topic, stamp }, { noNullPrototype: true })),
@@ -316,7 +316,7 @@ describe('frames of the retained channel', () => {
         },
       ),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(topic), topics => {
         assert.deepEqual(decodeRetainedFrame(encodeRetainedFrame({ type: 'want', topics })), {
           type: 'want',
@@ -326,10 +326,10 @@ describe('frames of the retained channel', () => {
     )
   })
 
-  it('round-trip for payload fetches, responses and offers', () => {
+  it('round-trip for payload fetches, responses and offers', async () => {
     const versions = fc.array(fc.record({ topic, stamp }, { noNullPrototype: true }))
     const payload = fc.option(fc.uint8Array(), { nil: undefined })
-    fc.assert(
+    await fc.assert(
       fc.property(topic, stamp, payload, versions, (...[name, at, bytes, several]) => {
         const publish = bytes ?? new Uint8Array(0)
         for (const frame of [
@@ -373,7 +373,7 @@ describe('frames of the retained channel', () => {
     }
   })
 
-  it('never make the decoder throw when truncated or replaced by random bytes', () => {
+  it('never make the decoder throw when truncated or replaced by random bytes', async () => {
     const frame = encodeRetainedFrame({
       type: 'have',
       bucket: 1,
@@ -386,7 +386,7 @@ describe('frames of the retained channel', () => {
     }
     const several = Buffer.concat([fetch, fetch.subarray(2)])
     assert.equal(decodeRetainedFrame(several), undefined, 'one message at a time')
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), bytes => void decodeRetainedFrame(bytes)))
+    await fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), bytes => void decodeRetainedFrame(bytes)))
   })
 })
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import type { StoreOperation } from '../../../core/ports/storage/store.ts'
@@ -54,8 +54,8 @@ const damagedFrame = fc
   })
 
 describe('Replication frames', () => {
-  it('round-trip the operations of a commit group', () => {
-    fc.assert(
+  it('round-trip the operations of a commit group', async () => {
+    await fc.assert(
       fc.property(count, operations, (number, sent) => {
         const frames = encodeOperations('group', number, sent).map(decodeReplicationFrame)
         assert.deepEqual(frames, [{ type: 'group', number, operations: sent, hasMore: false }])
@@ -64,8 +64,8 @@ describe('Replication frames', () => {
     )
   })
 
-  it('are decoded with safe numeric fields or rejected, without throwing, when corrupted or random', () => {
-    fc.assert(
+  it('are decoded with safe numeric fields or rejected, without throwing, when corrupted or random', async () => {
+    await fc.assert(
       fc.property(fc.oneof(damagedFrame, fc.uint8Array({ maxLength: 60 })), bytes => {
         const frame = decodeReplicationFrame(bytes)
         if (frame === undefined) return
@@ -81,7 +81,7 @@ describe('Replication frames', () => {
   it('never make a Replica report a failure or reopen under another name, in any order and even when corrupted', async () => {
     const frames = fc.array(fc.oneof(validFrame, damagedFrame), { maxLength: 30, size: 'max' })
     await fc.assert(
-      fc.asyncProperty(frames, async received => {
+      fc.property(frames, async received => {
         const clock = new VirtualClock()
         const store = new MemoryStore({ clock })
         const options = { random: new SeededRandom(1), machineRun: '', changesBytesMax: 200 }
