@@ -28,7 +28,10 @@ export interface MessageId {
  */
 export const FIRST_WILL_NUMBER = 2 ** 48
 
-export function isWillId(id: MessageId | undefined): id is MessageId {
+/** Without the brand, the compiler would conclude that any other id is undefined. */
+type WillId = MessageId & { readonly brand: unique symbol }
+
+export function isWillId(id: MessageId | undefined): id is WillId {
   return id !== undefined && id.number >= FIRST_WILL_NUMBER
 }
 

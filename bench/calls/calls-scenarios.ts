@@ -111,7 +111,7 @@ export const matchScenarios: readonly Scenario[] = [
 ]
 
 /** Benchmarks of encoding and decoding a message, for clients and between nodes. */
-export const codecScenario: Scenario = callsScenario({
+export const codecScenario = callsScenario({
   id: 'codecs',
   title: 'Message encoding and decoding',
   description: 'PUBLISH of 256 B, and the frame between nodes that carries it',

@@ -3,7 +3,7 @@ import { cpuSecondsOf } from './cpu-meter.ts'
 import { SharedLedger } from './delivery-ledger.ts'
 import type { LoadTarget, LoadTiming } from './flow-spec.ts'
 import { LatencyRecorder } from './latency-recorder.ts'
-import type { BrokerFault, LoadConnection } from './load-connection.ts'
+import type { BrokerFault } from './load-connection.ts'
 import { PublishBatch } from './publish-batch.ts'
 import { Publisher } from './publisher.ts'
 import { Subscriber } from './subscriber.ts'
@@ -79,7 +79,7 @@ export async function runWork(spec: WorkSpec, target: LoadTarget, timing: LoadTi
   const working = await connectMany(
     consumers,
     index => ({ ...common, clientId: `bench-sub-${index}` }),
-    async (connection: LoadConnection, index) => {
+    async (connection, index) => {
       new Subscriber({
         ...{ index, connection, ledger, latency: new LatencyRecorder() },
         wake: () => {

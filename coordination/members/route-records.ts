@@ -6,11 +6,7 @@
  * write returns `lost`.
  */
 import type { Incarnation, NodeId } from '../../core/ids.ts'
-import type {
-  CoordinationCompare,
-  CoordinationEntry,
-  CoordinationOperation,
-} from '../../core/ports/coordination-store.ts'
+import type { CoordinationEntry, CoordinationOperation } from '../../core/ports/coordination-store.ts'
 import type {
   InterestRecord,
   InterestRecordChange,
@@ -162,8 +158,7 @@ export class RouteRecords implements InterestRecords {
     // The lease has changed. The records written so far end with the old lease, so the caller must write them all again.
     if (leaseId !== this.#leaseId) return 'lost'
     const headKey = this.#key(HEAD)
-    const isFree: CoordinationCompare =
-      this.#head === 0 ? isAbsent(headKey) : isAtRevision(headKey, this.#head)
+    const isFree = this.#head === 0 ? isAbsent(headKey) : isAtRevision(headKey, this.#head)
     const outcome = await store.transact({
       compare: [isPresent(keys.member(nodeId, incarnation())), isFree],
       success: changes.map(({ name, value }): CoordinationOperation => {

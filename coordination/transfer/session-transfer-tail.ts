@@ -355,7 +355,7 @@ export const isJoin = optional(objectOf({ epoch: isCount, revision: isCount }))
 
 /** Returns how many messages go into one frame. The last of them may take it beyond `limits.tailFrameBytes`. */
 function fittingCount(messages: readonly QueuedRecord[]): number {
-  let bytesLeft: number = limits.tailFrameBytes
+  let bytesLeft = limits.tailFrameBytes
   let count = 0
   for (const { publication } of messages) {
     if (bytesLeft <= 0) break

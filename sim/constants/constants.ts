@@ -129,7 +129,7 @@ export interface Constants {
   readonly values: Readonly<Record<ConstantName, Constant>>
 }
 
-export const shippedConstants: Constants = shipped as Constants
+export const shippedConstants = shipped as Constants
 
 /** Returns the shipped value of a constant that a calibration lacks, marked as assumed: it is from another machine. */
 export function assumedConstant(name: ConstantName): Constant {

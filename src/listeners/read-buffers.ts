@@ -23,7 +23,7 @@ export class ReadBuffers {
   readonly #nursery: Nursery
   #bytes = 0
 
-  constructor(youngGeneration: Nursery = nursery()) {
+  constructor(youngGeneration = nursery()) {
     this.#nursery = youngGeneration
   }
 

@@ -91,7 +91,7 @@ export function voterRequest(nodeId: string, host: string): CertificateRequest {
 
 function createKey(): string {
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
-  return privateKey.export({ type: 'pkcs8', format: 'pem' }).toString()
+  return privateKey.export({ type: 'pkcs8', format: 'pem' })
 }
 
 /** Clients that verify strictly reject a chain without key identifiers. */

@@ -79,7 +79,7 @@ export function tlsEncrypter(
 function throwawayCertificate(): { readonly key: string; readonly cert: string } {
   const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   return {
-    key: privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(),
+    key: privateKey.export({ type: 'pkcs8', format: 'pem' }),
     cert: signCertificate(
       { subject: 'grapevine', issuer: 'grapevine', publicKey, validity: FOREVER },
       privateKey,

@@ -236,7 +236,7 @@ export class MqttBroker {
    * because they are no longer accepted. Without `policy`, rechecks against the current one, discarding cached
    * decisions.
    */
-  setAccess(policy: AccessPolicy = this.#access.policy): number {
+  setAccess(policy = this.#access.policy): number {
     this.#access.policy = policy
     return this.sessions.reauthorize()
   }

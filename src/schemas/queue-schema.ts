@@ -76,13 +76,13 @@ const deadLettersCheck = z.refine<{ deliveriesMax?: number | undefined; deadLett
   ({ deliveriesMax, deadLetters }) => deliveriesMax === undefined || deadLetters !== undefined,
   {
     path: ['deliveriesMax'],
-    message: 'requires deadLetters, the queue that receives messages which reach the limit',
+    error: 'requires deadLetters, the queue that receives messages which reach the limit',
   },
 )
 
 const namespaceCheck = z.refine<{ name: string; deadLetters?: string | undefined }>(
   queue => tenantOfName(queue.deadLetters ?? queue.name) === tenantOfName(queue.name),
-  { path: ['deadLetters'], message: 'must belong to the same tenant as the queue' },
+  { path: ['deadLetters'], error: 'must belong to the same tenant as the queue' },
 )
 
 /** A queue as the cluster stores it, in which the acknowledgement timeout is named `answerMs`. */

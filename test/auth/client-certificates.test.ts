@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
-import { once } from 'node:events'
 import { truncateSync } from 'node:fs'
 import { connect } from 'node:tls'
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt'
@@ -325,7 +324,7 @@ describeBothEngines('client certificates', function (engine) {
     try {
       const retired = await Promise.all(listeners.map(({ name }) => open(name, 'retired')))
       const good = await Promise.all(listeners.map(({ name }) => open(name, 'good')))
-      const closed = retired.map(client => once(client.stream, 'close'))
+      const closed = retired.map(({ stream }) => new Promise(resolve => stream.once('close', resolve)))
       pki.write('crls', pki.crl('issuing', { revoked: ['retired'] }))
       assert.equal(await broker.reload({}), listeners.length)
       await Promise.all(closed)

@@ -163,7 +163,7 @@ describe('JwtCredentials', () => {
   })
 
   it('refuses an HS256 token signed with the public key as its secret', async () => {
-    const pem = rsa.publicKey.export({ type: 'spki', format: 'pem' }).toString()
+    const pem = rsa.publicKey.export({ type: 'spki', format: 'pem' })
     const head = (await sign({ sub: 'u1' }, SECRET, { alg: 'HS256' })).split('.').slice(0, 2).join('.')
     const signature = createHmac('sha256', pem).update(head).digest('base64url')
     assertRefused(

@@ -3,7 +3,6 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { configSchema, type NodeConfig, type NodeConfigInput } from '../../src/config/schema.ts'
-import type { Logger } from '../../core/ports/logger.ts'
 import type { GrapevineNode } from '../../src/node/grapevine-node.ts'
 import { createNode } from '../../src/node/wiring/create-node.ts'
 import { silentLogger } from '../support/silent-logger.ts'
@@ -52,7 +51,7 @@ export function inProcessNodes() {
     })
   }
 
-  async function start(config: NodeConfig, logger: Logger = silentLogger): Promise<StartedNode> {
+  async function start(config: NodeConfig, logger = silentLogger): Promise<StartedNode> {
     const node = await createNode(config, { logger })
     nodes.push(node)
     await node.whenReady()

@@ -85,7 +85,7 @@ describe('draining one of two nodes', () => {
       })
     })
     const [connack] = await new Promise<[{ sessionPresent: boolean }]>(resolve =>
-      back.once('connect', (...args) => resolve(args as [{ sessionPresent: boolean }])),
+      back.once('connect', (...args) => resolve(args)),
     )
     assert.equal(connack.sessionPresent, true)
     await complete

@@ -152,10 +152,16 @@ describe('QueueSession', () => {
   it('counts the messages that it drops to make room for a migration tail', () => {
     const { clock, journal, room, broker } = new MqttHarness()
     const slow = { mayExceed: () => false, dropped: () => undefined }
-    const services = { clock, journal, room, slow, stats: broker.stats, options: defaultOptions } as never
+    const services = { clock, journal, room, slow, stats: broker.stats, options: defaultOptions }
     const declarations = { parts: new Map([['jobs', { name: 'jobs', maxBytes: 25_000 }]]) }
     const token = { epoch: 1, revision: 1 }
-    const session = new QueueSession(queueClientId('jobs'), token, true, services, declarations as never)
+    const session = new QueueSession(
+      queueClientId('jobs'),
+      token,
+      true,
+      services as never,
+      declarations as never,
+    )
     const publication: Publication = {
       ...{ topic: 't', payload: new Uint8Array(10_000), qos: 1, retain: false },
       ...{ properties: undefined, expiresAtMs: undefined, publisher: '' },

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { IConnectPacket, IPublishPacket, Packet } from 'mqtt-packet'
+import type { IConnectPacket, Packet } from 'mqtt-packet'
 import { HandoffOwner } from '../../coordination/transfer/handoff-owner.ts'
 import { coordinationKeys } from '../../coordination/records/keys.ts'
 import { SessionChannel } from '../../coordination/transfer/session-channel.ts'
@@ -623,5 +623,5 @@ function answerTo(packet: Packet): Packet | undefined {
 }
 
 export function textsOf(client: MemoryClient): string[] {
-  return client.of('publish').map(({ payload }: IPublishPacket) => String(payload))
+  return client.of('publish').map(({ payload }) => String(payload))
 }

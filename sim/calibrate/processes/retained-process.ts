@@ -76,7 +76,7 @@ async function costOf(count: number, work: () => Promise<void>) {
 
 const api = {
   fill: () => write(topics, device => device, Infinity),
-  update: (count: number, perSecond: number = Infinity) =>
+  update: (count: number, perSecond = Infinity) =>
     costOf(count, () => write(count, () => randomInt(topics), perSecond)),
   read: (count: number) => costOf(count, () => read(count)),
 }

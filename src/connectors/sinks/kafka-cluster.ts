@@ -1,5 +1,6 @@
 /** The connections to a Kafka cluster, and the leaders of one topic's partitions. */
 import * as kafka from '@platformatic/kafka'
+import * as kafkaApis from '@platformatic/kafka/apis'
 import { pause } from '../../../core/backoff.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import { encodeRequest, ENCODED_VERSIONS } from './kafka-encoder.ts'
@@ -18,12 +19,12 @@ export interface ClusterOptions extends Pick<kafka.ConnectionOptions, 'tls' | 's
 
 /** The client's APIs. All versions of one take the same arguments and return the same fields. */
 interface Apis {
-  readonly metadata: typeof kafka.metadataV12.api
-  readonly initProducerId: typeof kafka.initProducerIdV5.api
-  readonly produce: typeof kafka.produceV11.api
+  readonly metadata: typeof kafkaApis.metadataV12.api
+  readonly initProducerId: typeof kafkaApis.initProducerIdV5.api
+  readonly produce: typeof kafkaApis.produceV11.api
 }
 
-export type PartitionResponse = kafka.produceV11.ProduceResponsePartition
+export type PartitionResponse = kafkaApis.produceV11.ProduceResponsePartition
 
 export class KafkaCluster {
   /** The leader of each partition; undefined for a partition that has none. */
@@ -93,8 +94,10 @@ export class KafkaCluster {
     const { apis } = this.#contact ?? fail('Kafka has not been contacted')
     const response = await apis.produce
       .async(connection, kafka.ProduceAcks.ALL, replicationTimeoutMs, records, options)
-      .catch(responseOf<kafka.produceV11.ProduceResponse>)
-    return (response as kafka.produceV11.ProduceResponse).responses.flatMap(topic => topic.partitionResponses)
+      .catch(responseOf<kafkaApis.produceV11.ProduceResponse>)
+    return (response as kafkaApis.produceV11.ProduceResponse).responses.flatMap(
+      topic => topic.partitionResponses,
+    )
   }
 
   close(): void {
@@ -135,7 +138,7 @@ export class KafkaCluster {
     // The client throws if any partition has no leader, but the others can still be written.
     const { brokers, topics } = await apis.metadata
       .async(connection, [this.#options.topic], false, false)
-      .catch(responseOf<kafka.metadataV12.MetadataResponse>)
+      .catch(responseOf<kafkaApis.metadataV12.MetadataResponse>)
     const { errorCode = 0, partitions = [] } = topics[0] ?? {}
     if (errorCode !== 0 || partitions.length === 0)
       throw new kafka.ProtocolError(errorCode || 'LEADER_NOT_AVAILABLE')
@@ -145,8 +148,8 @@ export class KafkaCluster {
 
 async function versionsOf(
   connection: kafka.Connection,
-): Promise<kafka.apiVersionsV1.ApiVersionsResponse['apiKeys']> {
-  return (await kafka.apiVersionsV1.api.async(connection, 'grapevine', '1')).apiKeys
+): Promise<kafkaApis.apiVersionsV1.ApiVersionsResponse['apiKeys']> {
+  return (await kafkaApis.apiVersionsV1.api.async(connection, 'grapevine', '1')).apiKeys
 }
 
 /** Picks the highest version of each API that both the broker and the client support. */
@@ -158,15 +161,15 @@ function chooseApis(supported: Awaited<ReturnType<typeof versionsOf>>): Apis {
     const { minVersion = 0, maxVersion = -1 } =
       supported.find(({ apiKey }) => apiKey === latest.api.key) ?? {}
     for (let version = maxVersion; version >= minVersion; version--) {
-      const found = (kafka as Record<string, unknown>)[`${name}V${version}`]
+      const found = (kafkaApis as Record<string, unknown>)[`${name}V${version}`]
       if (found !== undefined) return found as Module
     }
     return fail(`the broker supports no version of the ${name} API that this sink can use`)
   }
-  const { api, parseResponse } = choose('produce', kafka.produceV11)
+  const { api, parseResponse } = choose('produce', kafkaApis.produceV11)
   return {
-    metadata: choose('metadata', kafka.metadataV12).api,
-    initProducerId: choose('initProducerId', kafka.initProducerIdV5).api,
+    metadata: choose('metadata', kafkaApis.metadataV12).api,
+    initProducerId: choose('initProducerId', kafkaApis.initProducerIdV5).api,
     produce: ENCODED_VERSIONS.includes(api.version)
       ? kafka.createAPI(api.key, api.version, encodeRequest, parseResponse)
       : api,

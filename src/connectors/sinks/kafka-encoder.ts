@@ -3,6 +3,7 @@
  * sink's CPU time. Both write the same bytes.
  */
 import * as kafka from '@platformatic/kafka'
+import * as kafkaApis from '@platformatic/kafka/apis'
 import { Writer, type CreateRecordsBatchOptions, type MessageRecord } from '@platformatic/kafka'
 
 type Options = Partial<CreateRecordsBatchOptions>
@@ -22,7 +23,7 @@ export function encodeRequest(
 ): Writer | Promise<Writer> {
   // Use the client's encoder for gzip: it compresses in the thread pool, without blocking the event loop.
   if (options.compression === 'gzip')
-    return kafka.produceV11.createRequestAsync(acks, timeoutMs, records, options)
+    return kafkaApis.produceV11.createRequestAsync(acks, timeoutMs, records, options)
   const partitions = [...Map.groupBy(records, ({ partition }) => partition)].sort(([a], [b]) => a - b)
   return Writer.create()
     .appendString(null)

@@ -1,5 +1,6 @@
 /** Kafka's Fetch request. The library's parser decompresses a whole response at once; this one leaves the batches encoded. */
 import * as kafka from '@platformatic/kafka'
+import * as kafkaApis from '@platformatic/kafka/apis'
 
 /** Version 12 reports where a log was truncated, and 13 addresses topics by id. Later ones add nothing that the source uses. */
 const VERSION_MAX = 13
@@ -39,9 +40,9 @@ export async function fetchFrom(
 ): Promise<Map<Position, FetchedPartition>> {
   const version = Math.min(supportedVersion, VERSION_MAX)
   const isFlexible = version >= 12
-  const { api, createRequest } = (kafka as Record<string, unknown>)[
+  const { api, createRequest } = (kafkaApis as Record<string, unknown>)[
     `fetchV${version}`
-  ] as typeof kafka.fetchV13
+  ] as typeof kafkaApis.fetchV13
   const byTopic = Map.groupBy(positions, ({ topic, topicId }) => (version >= 13 ? topicId : topic))
   const topics = Array.from(byTopic, ([topicId, ofTopic]) => ({
     topicId,

@@ -1,5 +1,6 @@
 /** A source's membership of its consumer group: the partitions that it is assigned, and their committed offsets. */
 import * as kafka from '@platformatic/kafka'
+import type * as kafkaApis from '@platformatic/kafka/apis'
 import type { Logger } from '../../../core/ports/logger.ts'
 import type { Position } from './kafka-fetch.ts'
 import type { KafkaSourceDefinition } from './sink-schemas.ts'
@@ -14,7 +15,7 @@ const TOPIC_ID = /^(?![0-]+$)[\da-f-]{36}$/
 export type KnownTopics = Map<string, string | undefined>
 
 type Subscription = Pick<KafkaSourceDefinition, 'topics' | 'start'>
-type Commit = kafka.offsetFetchV9.OffsetFetchResponsePartition
+type Commit = kafkaApis.offsetFetchV9.OffsetFetchResponsePartition
 
 export class KafkaGroup {
   /** The assigned partitions. `assign` replaces the set and its elements. */
@@ -108,7 +109,7 @@ export class KafkaGroup {
       }),
     )
     const { groupId, memberId } = this.#consumer
-    const api = (await apiOf(this.#consumer, 'OffsetCommit')) as typeof kafka.offsetCommitV9.api
+    const api = (await apiOf(this.#consumer, 'OffsetCommit')) as typeof kafkaApis.offsetCommitV9.api
     try {
       await api.async(await this.#coordinator(), groupId, generation, memberId ?? '', null, topics)
       for (const position of changed) this.#committed.set(position, position.offset)
@@ -168,7 +169,7 @@ export class KafkaGroup {
 
   /** The library's `listCommittedOffsets` omits the leader epoch and the metadata. */
   async #readCommits(name: string, partitionIndexes: number[]): Promise<Commit[]> {
-    const api = (await apiOf(this.#consumer, 'OffsetFetch')) as typeof kafka.offsetFetchV9.api
+    const api = (await apiOf(this.#consumer, 'OffsetFetch')) as typeof kafkaApis.offsetFetchV9.api
     const group = {
       groupId: this.#consumer.groupId,
       memberId: null,
@@ -177,7 +178,7 @@ export class KafkaGroup {
     }
     const response = await api.async(await this.#coordinator(), [group], false)
     // Versions before 8 have no list of groups.
-    const { topics } = response.groups[0] ?? (response as kafka.offsetFetchV7.OffsetFetchResponse)
+    const { topics } = response.groups[0] ?? (response as kafkaApis.offsetFetchV7.OffsetFetchResponse)
     return topics.flatMap(({ partitions }) => partitions)
   }
 

@@ -25,5 +25,5 @@ export const connectorSchema = z
   )
   .refine(({ name, deadLetters }) => name !== deadLetters, {
     path: ['deadLetters'],
-    message: 'must name another queue',
+    error: 'must name another queue',
   }) as unknown as z.ZodType<ConnectorDefinition, ConnectorInput>

@@ -28,7 +28,7 @@ export class RetainedTombstones {
   /** By the second of the stamp. */
   readonly #bytesBySecond = new Map<number, number>()
 
-  constructor(index: RetainedIndex, bytesMax: number = limits.retainedTombstoneBytesMax) {
+  constructor(index: RetainedIndex, bytesMax = limits.retainedTombstoneBytesMax) {
     this.#index = index
     this.#bytesMax = bytesMax
   }

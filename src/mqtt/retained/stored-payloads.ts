@@ -56,7 +56,7 @@ export class StoredPayloads {
   /** Reads that may have missed such a write, and are repeated after its commit. */
   readonly #retries: Reading[] = []
 
-  constructor(components: StoredPayloadsComponents, bytesMax: number = limits.retainedReadBytesMax) {
+  constructor(components: StoredPayloadsComponents, bytesMax = limits.retainedReadBytesMax) {
     this.#components = components
     this.#bytesMax = bytesMax
     components.journal.onCommitted(() => {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
-import { NumericMap, produceV11 } from '@platformatic/kafka'
+import { NumericMap } from '@platformatic/kafka'
+import { produceV11 } from '@platformatic/kafka/apis'
 import * as fc from 'fast-check'
 import { encodeRequest } from '../../../src/connectors/sinks/kafka-encoder.ts'
 

@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { Readable } from 'node:stream'
 import { Worker } from 'node:worker_threads'
 import type { TlsOptions } from '../../../src/listeners/listener.ts'
 import { ADDON_PATH, loadAddon, openAddon, type Addon } from '../../../src/listeners/native/addon.ts'
@@ -28,7 +29,7 @@ describeNative('The TLS addon', function () {
   })
   after(() => certificates.remove())
 
-  const portOf = async (output: NodeJS.ReadableStream): Promise<number> =>
+  const portOf = async (output: Readable): Promise<number> =>
     Number(new URL(String(await once(output, 'data'))).port)
 
   async function startProcess(filesMax: number) {
