@@ -174,9 +174,9 @@ function explainOldNode() {
   fail('Node ' + oldest + ' or newer is needed, this is ' + found + '; ' + remedy)
 }
 
-const isServing = ['start', 'dev', 'dev-node'].indexOf(process.argv[2]) !== -1
 const isAskedForHelp = process.argv.indexOf('--help') !== -1
-if (process.platform === 'win32' && isServing && !isAskedForHelp) {
+const isServing = ['start', 'dev', 'dev-node'].indexOf(process.argv[2]) !== -1 && !isAskedForHelp
+if (process.platform === 'win32' && isServing) {
   fail(
     'brokers do not run on Windows itself; run them in WSL (wsl --install) or on Linux. ' +
       'Commands that call the admin API of a running node do work on Windows',

@@ -64,12 +64,13 @@ describe('bin/grapevine.js', () => {
     assert(readdirSync(join(caches, 'grapevine', 'compiled')).length > 0)
   })
 
-  it('refuses start and dev on Windows, but runs --version', () => {
+  it('refuses start and dev on Windows, but runs --version and --help', () => {
     for (const command of ['start', 'dev']) {
       const { status, stderr } = runAs(onWindows, grapevine, command)
       assert.equal(status, 1)
       assert.match(stderr, /^grapevine: brokers do not run on Windows itself; run them in WSL[^\n]*\n$/)
     }
     assert.equal(runAs(onWindows, grapevine, '--version').status, 0)
+    assert.equal(runAs(onWindows, grapevine, 'start', '--help').status, 0)
   })
 })
