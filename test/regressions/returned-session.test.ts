@@ -22,10 +22,11 @@ describe('A session that migrates twice in quick succession', () => {
   })
 
   /** Moves the session through node-1. While the link from `cutOff` to node-2 is blocked, publishes on node-2 and then on node-3. */
-  async function migrateAndPublish(destination: string, cutOff: string): Promise<void> {
+  async function migrateAndPublish(destination: string, cutOff: string, delayMs = 0): Promise<void> {
     world.conditions.block(cutOff, 'node-2')
     await move(world, device, 'node-1')
     await move(world, device, destination)
+    if (delayMs > 0) await world.clock.advance(delayMs)
     publisher.publish('commands', 1)
     await world.clock.advance(2000)
     await move(world, publisher, 'node-3')
@@ -50,6 +51,14 @@ describe('A session that migrates twice in quick succession', () => {
     loseGossip()
     await migrateAndPublish('node-3', 'node-1')
     assert.deepEqual(world.receivedBy('device'), ['p-1', 'p-2'])
+  })
+
+  it('keeps the first owner’s routes until the intermediate owner has caught up, which preserves the order', async () => {
+    loseGossip()
+    await migrateAndPublish('node-3', 'node-1', 3000)
+    assert.deepEqual(world.receivedBy('device'), ['p-1', 'p-2'])
+    assert.equal(brokerOf(world.node('node-3')).mqtt.stats.tailsLate, 0)
+    assert.deepEqual(world.holdersOf('device'), ['node-3'])
   })
 
   it('loses nothing, and reports the possible reordering, if it returns while a node lacks those routes', async () => {

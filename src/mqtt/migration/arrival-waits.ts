@@ -21,6 +21,7 @@ import {
   isAwaited,
   heldFrom,
   awaitedBacklogPosition,
+  releasableTails,
 } from './tail-marks.ts'
 
 const CHECK_INTERVAL_MS = 1000
@@ -139,6 +140,7 @@ export class ArrivalWaits {
     session.saveRecord()
     // Commit first: after a restart with the old `tails`, messages already sent would count as held and could be given new positions.
     this.#commits.whenCommitted(() => releaseHeld(session))
+    if (session.tails.length > 1) this.reportRouted(session)
   }
 
   /** Counts and logs that newer messages may overtake those of these tails. */
@@ -179,17 +181,20 @@ export class ArrivalWaits {
     arrival.isAwaitingRoutes = true
     const attempt = (): void => {
       this.#services.barrier.whenApplied('all', BARRIER_MS, isApplied => {
-        if (isApplied) this.#routed(session, arrival)
-        else if (session.arrival === arrival) this.#after(BARRIER_PAUSE_MS, arrival, attempt)
+        arrival.isRouted = isApplied
+        if (session.arrival !== arrival) return
+        if (isApplied) this.reportRouted(session)
+        else this.#after(BARRIER_PAUSE_MS, arrival, attempt)
       })
     }
     attempt()
   }
 
-  #routed({ clientId, tails, arrival: latest }: Session, arrival: SessionArrival): void {
-    arrival.isRouted = true
-    if (latest !== arrival || this.#isStopped) return
-    for (const { from, token } of tails) this.#notifyRouted(clientId, { nodeId: from, token })
+  /** If all nodes route to the session here, notifies the previous owners that may now give up their routes. */
+  reportRouted({ clientId, tails, arrival }: Session): void {
+    if (arrival?.isRouted !== true || this.#isStopped) return
+    for (const { from, token } of releasableTails(tails))
+      this.#notifyRouted(clientId, { nodeId: from, token })
   }
 
   #after(ms: number, arrival: SessionArrival, task: () => void): void {

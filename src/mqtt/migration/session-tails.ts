@@ -15,7 +15,7 @@ import type { MqttServices } from '../mqtt-services.ts'
 import type { Session } from '../session/session.ts'
 import { releaseHeld } from './arrival-waits.ts'
 import type { SessionArrivals } from './session-arrivals.ts'
-import { isAwaited, withoutWaits, markOf } from './tail-marks.ts'
+import { isAwaited, withoutWaits, markOf, releasableTails } from './tail-marks.ts'
 import { type MergerServices, TailMerger } from './tail-merger.ts'
 import type { SessionComponents } from '../session/session-components.ts'
 
@@ -87,7 +87,7 @@ export class SessionTails implements ArrivingTails {
     const mark = session && markOf(session.tails, from)
     if (session === undefined || mark === undefined) return 'gone'
     if (session.departure !== undefined) return 'later'
-    const isRouted = session.arrival?.isRouted ?? true
+    const isRouted = (session.arrival?.isRouted ?? true) && releasableTails(session.tails).includes(mark)
     if (session.arrival !== undefined) waits.awaitRoutes(session, session.arrival)
     if (entries.length > 0 && this.#lacksSpace(session, mark)) {
       if (session.arrival !== undefined) session.arrival.wasTailDeferred = true
@@ -165,5 +165,6 @@ export class SessionTails implements ArrivingTails {
     // Commit first: after a restart with the old `tails`, messages already sent would count as never sent.
     this.#components.commits.whenCommitted(() => releaseHeld(session))
     if (isLast) session.unload()
+    else this.#components.waits.reportRouted(session)
   }
 }

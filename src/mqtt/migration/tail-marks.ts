@@ -55,6 +55,15 @@ export function awaitsPendingForwards({ isPassed, unflushedNodes, heldAt: gap }:
   return gap !== undefined || (isPassed !== true && unflushedNodes !== undefined)
 }
 
+/**
+ * Returns the tails whose owners may give up their routes. An owner keeps them until all later owners have caught up: a node may learn a
+ * later owner's routes only after the handover, and that tail would then lack the node's first messages (PROTOCOL 5.4).
+ */
+export function releasableTails(tails: Tails): Tails {
+  const behind = tails.findLastIndex(mark => mark.isPassed !== true && mark.unflushedNodes === undefined)
+  return behind > 0 ? tails.slice(behind) : tails
+}
+
 /** Returns the first queue position reserved for the pending forwards of a returning node, or Infinity. */
 function heldAt(tails: Tails): number {
   return Math.min(...tails.map(mark => mark.heldAt ?? Infinity))
