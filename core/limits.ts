@@ -70,6 +70,8 @@ export const limits = {
   filtersPerSubscribeMax: 10_000,
   /** Output buffered for one client; beyond it QoS 0 is dropped (counted) and QoS ≥ 1 stays in the session. */
   clientOutputBytesMax: 8 * 1024 * 1024,
+  /** Unused output buffers kept for reuse, per size class; further ones are garbage-collected. */
+  freeOutputBytesMax: 16 * 1024 * 1024,
   /** A retained replay pauses at this much buffered output, which leaves the rest for live messages. */
   replayOutputBytesMax: 512 * 1024,
   /** Limits of a connection's held live messages (PROTOCOL 10.5 and 10.13), and of a worker's. At a limit, they are sent out of turn. */

@@ -23,6 +23,7 @@ const SMALL_LIMITS = {
   digestTimesMax: 12,
   noticedDeathsMax: 12,
   refusalsMax: 2,
+  freeOutputBytesMax: 4096,
 } satisfies Partial<Record<keyof typeof limits, number>>
 
 /** Affects the whole thread. Call before the first broker is created. */

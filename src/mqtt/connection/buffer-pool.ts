@@ -1,11 +1,11 @@
 /** Pool of output buffers. A connection takes one only when it has data to send, so idle clients normally hold none. */
+import { limits } from '../../../core/limits.ts'
 
 /**
  * The size classes, each with a bounded free list; larger buffers are allocated on demand and
  * garbage-collected. The largest class leaves 16 KiB for the packet that takes an output past `OUTPUT_CHUNK_BYTES`.
  */
 const SIZES_BYTES = [1024, 8 * 1024, 80 * 1024] as const
-const FREE_BYTES_MAX = 16 * 1024 * 1024
 
 export class BufferPool {
   readonly #free: Buffer[][] = SIZES_BYTES.map(() => [])
@@ -23,6 +23,6 @@ export class BufferPool {
   release(buffer: Buffer): void {
     const i = SIZES_BYTES.indexOf(buffer.length)
     const free = this.#free[i]
-    if (free !== undefined && free.length * buffer.length < FREE_BYTES_MAX) free.push(buffer)
+    if (free !== undefined && free.length * buffer.length < limits.freeOutputBytesMax) free.push(buffer)
   }
 }
