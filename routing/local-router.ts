@@ -18,6 +18,8 @@ import type {
 import type { SeenJournal } from '../core/ports/storage/seen-journal.ts'
 import type { SessionJournal } from '../core/ports/storage/session-journal.ts'
 import { isWillId, type MessageId, type Publication } from '../core/publication.ts'
+import { isEnvelopeTopic } from '../core/queues/delay-queue.ts'
+import { isQueueFilter } from '../core/queues/queue-names.ts'
 import { mayBeFrom } from '../core/retained/retained-origin.ts'
 import { eligibility, type Eligibility } from '../core/shared-members.ts'
 import { topicMatches } from '../core/topic.ts'
@@ -170,15 +172,8 @@ export class LocalRouter {
    * its origin, it is a will's, or `isOvertaken` is true), or at QoS 2, since this node may have crashed before acknowledging. A delivery
    * that writes to the journal also persists the id in three cases: a QoS 2 forward, a forward whose sender is not the origin, and any
    * will, because the leader republishes unconfirmed wills.
-   *
-   * `mayBeRetried` is true if this node may have refused the publication before, so that higher numbers say nothing about it.
    */
-  deliverOnce(
-    received: Publication,
-    id: MessageId,
-    sender: Sender | undefined,
-    mayBeRetried = false,
-  ): number {
+  deliverOnce(received: Publication, id: MessageId, sender: Sender | undefined): number {
     // Messages moved between queues, such as dead letters, are not deduplicated here. The queue does that, and may accept one that it
     // refused earlier.
     if (id.incarnation >= DEAD_LETTERS_FROM) return this.deliverOrdinary(received, sender)
@@ -194,7 +189,9 @@ export class LocalRouter {
       return DUPLICATE
     }
     this.seen.add(id, wasRelayed, qos === 2)
-    const isResent = mayBeRepeated && sender !== undefined && !mayBeRetried && this.seen.precedesRestored(id)
+    const isOld = mayBeRepeated && sender !== undefined && this.seen.precedesRestored(id)
+    // A full queue may have refused a message to its own topic, so a higher id does not prove that the message was delivered.
+    const isResent = isOld && !isQueueFilter(received.topic) && !isEnvelopeTopic(received.topic)
     const isNoted = sender === undefined ? isWillId(id) : wasRelayed || qos === 2
     if (!isNoted) return this.#deliverFirst(publication, sender, wasRelayed, isResent)
     let matchCount = 0
@@ -360,7 +357,7 @@ export class LocalRouter {
     const { id } = publication
     if (id === undefined || (this.#isQueueFull(publication) && !this.seen.has(id))) return undefined
     const before = this.journal.appended
-    const matchCount = this.deliverOnce(publication, id, sender, true)
+    const matchCount = this.deliverOnce(publication, id, sender)
     const { appended } = this.journal
     return matchCount === DUPLICATE || appended > before ? appended : 0
   }

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { queueClientId } from '../../core/queues/queue-names.ts'
 import { RECEIVE_MAX } from '../../sim/clients/connect-packet.ts'
 import type { SimNode } from '../../sim/world/sim-node.ts'
 import { ClusterWorld } from '../node/support/cluster-world.ts'
@@ -65,6 +66,32 @@ describe('A durable queue', () => {
 
     assert.equal(publisher.outstanding, 0)
     assert.deepEqual(world.receivedBy('consumer').sort(), sent.sort())
+  })
+
+  it('stores an acknowledged message that it had refused, if its node receives a later one and then crashes', async () => {
+    const world = await ClusterWorld.start(1, { nodes: 2 })
+    const owner = world.node('node-1')
+    const { queues } = brokerOf(owner).features
+    await resultOf(world, queues.declare({ ...defaults, name: 'jobs' }))
+    await world.clock.advance(1000)
+    await migratePartitions(world, 'node-1')
+    await world.subscribe('bystander', 'node-1', 'other')
+    const publisher = await world.connect('p', 'node-0')
+
+    // The refusal is lost, so node-0 acknowledges from its outbox. The owner stores the id of the later QoS 2 message.
+    brokerOf(owner).mqtt.sessions.held.get(queueClientId('jobs'))!.hasRoomFor = () => false
+    world.conditions.block('node-1', 'node-0')
+    publisher.publish('$queue/jobs/key', 1)
+    publisher.publish('other', 2)
+    await advanceUntil(world, () => publisher.outstanding === 0)
+    assert.equal(brokerOf(owner).parts.forwarder.receiver.stats.refused, 1)
+    owner.crash('killed by the test')
+    world.conditions.unblock('node-1', 'node-0')
+    await advanceUntil(world, () => owner.isReady)
+    await world.subscribe('consumer', 'node-0', '$queue/jobs')
+    await world.clock.advance(2000)
+
+    assert.deepEqual(world.receivedBy('consumer'), ['p-1'])
   })
 
   it('keeps its order if an admin request completes on its owner while that node is stopping', async () => {

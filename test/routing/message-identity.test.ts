@@ -5,6 +5,7 @@ import { FIRST_WILL_NUMBER, type MessageId, type Publication } from '../../core/
 import { DUPLICATE } from '../../routing/local-router.ts'
 import { SeenMessages } from '../../routing/forward/seen-messages.ts'
 import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
+import { envelopeFilter, envelopeTopic } from '../../core/queues/delay-queue.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { ForwardingNode, publication } from './support/forwarding-node.ts'
 
@@ -157,11 +158,14 @@ describe('message ids', () => {
     const isDuplicate = (number: number): boolean =>
       again.local.deliverOnce(numbered(number), numbered(number).id, origin) === DUPLICATE
     assert.deepEqual([3, 5, 7, 6].map(isDuplicate), [true, true, false, false])
-    again.local.offerToQueue(numbered(4), origin)
-    assert.deepEqual(again.received, ['7', '6', '4'])
+    for (const filter of ['$queue/jobs/#', envelopeFilter('delay')])
+      again.index.add({ ...again.subscription, filter })
+    again.local.offerToQueue({ ...numbered(4), topic: '$queue/jobs/1' }, origin)
+    again.local.deliverOnce({ ...numbered(1), topic: envelopeTopic('delay') }, numbered(1).id, origin)
+    assert.deepEqual(again.received, ['7', '6', '4', '1'])
     for (const { subscriber } of again.index.match('t')) Object.assign(subscriber, { tails: [{}] })
     isDuplicate(2)
-    assert.deepEqual(again.received, ['7', '6', '4', '2'])
+    assert.deepEqual(again.received, ['7', '6', '4', '1', '2'])
     await again.kill()
   })
 

@@ -83,6 +83,7 @@ export class ForwardingNode {
   readonly transport: MeshTransport
   readonly index = new TrieLocalIndex()
   readonly local: LocalRouter
+  readonly subscription: LocalSubscription
   readonly forwarder: PeerForwarder
   readonly timeline: Timeline
   readonly router: MeshRouter
@@ -142,7 +143,7 @@ export class ForwardingNode {
     this.store = new MemoryStore({ clock: { defer }, entries: disk })
     this.writer = new JournalWriter(this.store)
     const index = this.index
-    const subscription: LocalSubscription = {
+    this.subscription = {
       filter: '#',
       qos: 1,
       noLocal: false,
@@ -161,7 +162,7 @@ export class ForwardingNode {
         },
       },
     }
-    index.add(subscription)
+    index.add(this.subscription)
     const random = new SeededRandom(incarnation)
     const tickets = new SharedTickets(strategy, random)
     this.local = new LocalRouter(index, this.writer, new StoreSeenJournal(this.writer), tickets)
