@@ -39,9 +39,8 @@ export class OfflineInterestRecords {
     for await (const [key, frame] of rowsUnder(this.#store, PREFIX)) {
       const [, nodeId] = KEY.exec(key) ?? []
       if (nodeId === undefined) continue
-      const frames = loaded.get(nodeId) ?? []
+      const frames = loaded.getOrInsert(nodeId, [])
       frames.push(frame)
-      loaded.set(nodeId, frames)
       this.#counts.set(nodeId, frames.length)
     }
     return loaded

@@ -83,9 +83,7 @@ export class WildcardSummaries {
   add(filter: string): boolean {
     const shape = shapeOf(filter)
     const key = familyKey(shape, filter)
-    let family = this.#families.get(key)
-    if (family === undefined)
-      this.#families.set(key, (family = { key, shape, verbatim: 0, hashed: 0, cover: '' }))
+    const family = this.#families.getOrInsert(key, { key, shape, verbatim: 0, hashed: 0, cover: '' })
     if (this.#summarized.has(family)) {
       if (!covers(family.cover, filter)) this.#setCover(family, widened(family.cover, filter))
     } else if (this.#maySummarize(family, filter) && this.#makeRoom(family)) {

@@ -47,14 +47,11 @@ export class DirectoryCache implements DirectoryReader {
   }
 
   names(kind: RecordKind): readonly string[] {
-    let names = this.#sortedNames.get(kind)
-    if (names === undefined) {
+    return this.#sortedNames.getOrInsertComputed(kind, () => {
       const prefix = pathOf({ kind, name: '' })
       const paths = [...this.#texts.keys()].filter(path => path.startsWith(prefix))
-      names = paths.map(path => path.slice(prefix.length)).sort()
-      this.#sortedNames.set(kind, names)
-    }
-    return names
+      return paths.map(path => path.slice(prefix.length)).sort()
+    })
   }
 
   assertFits(changes: readonly DirectoryChange[]): void {

@@ -117,9 +117,7 @@ export class EtcdAdmin {
   }
 
   #client(url: string): EtcdClient {
-    const client = this.#clients.get(url) ?? new EtcdEndpoint(url, this.#access).client
-    this.#clients.set(url, client)
-    return client
+    return this.#clients.getOrInsertComputed(url, () => new EtcdEndpoint(url, this.#access).client)
   }
 
   #within(timeoutMs = CHANGE_TIMEOUT_MS): { deadline: number } {

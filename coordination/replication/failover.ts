@@ -184,8 +184,7 @@ export class Failover {
   /** A damaged replica gives the other one `returnGraceMs` to be promoted first, because the promoted one's losses spread to the other. */
   async #defersToOther(replica: HostedReplica): Promise<boolean> {
     if (!(await this.#context.isDamaged(replica))) return false
-    const sinceMs = this.#deferredMs.get(replica.nodeId) ?? this.#context.clock.now()
-    this.#deferredMs.set(replica.nodeId, sinceMs)
+    const sinceMs = this.#deferredMs.getOrInsert(replica.nodeId, this.#context.clock.now())
     return this.#runningMsSince(sinceMs) < this.#context.returnGraceMs
   }
 

@@ -110,8 +110,7 @@ export class SessionHandoff {
     const { transport, clock } = this.#context
     if (transport.isUp(nodeId)) return false
     const nowMs = clock.now()
-    const sinceMs = this.#unlinkedSinceMs.get(nodeId) ?? nowMs
-    this.#unlinkedSinceMs.set(nodeId, sinceMs)
+    const sinceMs = this.#unlinkedSinceMs.getOrInsert(nodeId, nowMs)
     return nowMs - sinceMs >= LINK_WAIT_MS
   }
 

@@ -107,8 +107,7 @@ export class TransferClaimant {
         timer,
         nextFrame: 0,
       })
-      const window = this.#windows.get(nodeId) ?? { sent: new Set(), queued: [] }
-      this.#windows.set(nodeId, window)
+      const window = this.#windows.getOrInsertComputed(nodeId, () => ({ sent: new Set(), queued: [] }))
       window.queued.push(id)
       this.#sendQueued(nodeId)
     })

@@ -25,8 +25,7 @@ export class TailTurns {
 
   /** Requests a sending slot to `to`. Returns true if the tail has one; otherwise the tail waits for `onTurn`, or until `release`. */
   take(to: NodeId, tail: WaitingTail): boolean {
-    const queue = this.#queues.get(to) ?? { active: new Set(), waiting: new Set() }
-    this.#queues.set(to, queue)
+    const queue = this.#queues.getOrInsertComputed(to, () => ({ active: new Set(), waiting: new Set() }))
     if (queue.active.has(tail)) return true
     if (queue.active.size >= ACTIVE_MAX) {
       queue.waiting.add(tail)

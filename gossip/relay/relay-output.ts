@@ -69,9 +69,7 @@ export class RelayOutput {
   #frameFor(hop: NodeId): PendingFrame {
     if (!this.#isFlushDue) this.#scheduleFlush(() => this.flush())
     this.#isFlushDue = true
-    let frame = this.#pending.get(hop)
-    if (frame === undefined) this.#pending.set(hop, (frame = { writer: beginEnvelopes(), open: new Map() }))
-    return frame
+    return this.#pending.getOrInsertComputed(hop, () => ({ writer: beginEnvelopes(), open: new Map() }))
   }
 
   #write(hop: NodeId, writer: ByteWriter, acknowledgement: MergedAcknowledgement): void {

@@ -176,11 +176,7 @@ export class FlushRounds {
     const open = this.#waits.findIndex(({ round }) => round > flushed)
     for (const wait of this.#waits.splice(0, open < 0 ? Infinity : open)) {
       wait.unflushed = [...this.#peers.keys()].filter(nodeId => this.#flushedOf(nodeId) < wait.round)
-      for (const nodeId of wait.unflushed) {
-        const waits = this.#waitsByNode.get(nodeId)
-        if (waits === undefined) this.#waitsByNode.set(nodeId, [wait])
-        else waits.push(wait)
-      }
+      for (const nodeId of wait.unflushed) this.#waitsByNode.getOrInsert(nodeId, []).push(wait)
       wait.onProgress(wait.unflushed)
     }
   }

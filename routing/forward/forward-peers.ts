@@ -89,8 +89,7 @@ export class ForwardPeers {
     const { outboxJournal } = this.#context
     const outboxes = new Map<NodeId, Outbox>()
     for await (const { nodeId, record } of outboxJournal.load()) {
-      let outbox = outboxes.get(nodeId)
-      if (outbox === undefined) outboxes.set(nodeId, (outbox = this.#newOutbox(nodeId)))
+      const outbox = outboxes.getOrInsertComputed(nodeId, () => this.#newOutbox(nodeId))
       if (isObsolete?.(topicOf(record.frame)) === true) outboxJournal.delete(nodeId, record.position)
       else outbox.restore(record)
     }

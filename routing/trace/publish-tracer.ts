@@ -143,9 +143,7 @@ export class PublishTracer implements TraceControl {
       attributes: { ...describe(topic, qos), 'grapevine.peer': from },
     })
     if (sequence > 0) {
-      let waiting = this.#received.get(from)
-      if (waiting === undefined) this.#received.set(from, (waiting = []))
-      waiting.push({ sequence, span: traced.span })
+      this.#received.getOrInsert(from, []).push({ sequence, span: traced.span })
     }
     return traced
   }

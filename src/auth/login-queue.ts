@@ -31,9 +31,7 @@ export class LoginQueue {
   add(client: WaitingClient, run: () => Promise<void>): boolean {
     if (this.#waitingCount >= this.#waitingMax) return false
     const address = addressOf(client.remote)
-    const jobs = this.#waiting.get(address) ?? []
-    jobs.push({ client, run })
-    this.#waiting.set(address, jobs)
+    this.#waiting.getOrInsert(address, []).push({ client, run })
     this.#waitingCount++
     this.#next()
     return true

@@ -43,9 +43,7 @@ function nodeWarnings({ cluster, reports, silent = [] }: Observations): HealthWa
   const groups = new Map<string, { kind: WarningKind; detail: string; nodes: Set<string> }>()
   const add = (nodeId: string, kind: WarningKind, detail: string): void => {
     const key = `${kind} ${detail}`
-    const group = groups.get(key) ?? { kind, detail, nodes: new Set() }
-    group.nodes.add(nodeId)
-    groups.set(key, group)
+    groups.getOrInsert(key, { kind, detail, nodes: new Set() }).nodes.add(nodeId)
   }
   for (const { nodeId, findings } of reports)
     for (const { kind, detail } of findings) {

@@ -122,8 +122,7 @@ export class SysTopics {
       connections: connectsReceived,
     }
     for (const [name, count] of Object.entries(counted)) {
-      const load = this.#loads.get(name) ?? new MovingLoad()
-      this.#loads.set(name, load)
+      const load = this.#loads.getOrInsertComputed(name, () => new MovingLoad())
       if (elapsedMs > 0) load.update(count, elapsedMs)
       for (const [span, perMinute] of load.averages()) {
         this.#announce(`load/${name}/${span}`, perMinute.toFixed(2))

@@ -147,9 +147,7 @@ export class StoreWatermarkArchive implements WatermarkArchive {
   }
 
   #group(id: number): Group {
-    const group = this.#groups.get(id) ?? { id, ceilings: undefined, sessionCount: 0 }
-    this.#groups.set(id, group)
-    return group
+    return this.#groups.getOrInsert(id, { id, ceilings: undefined, sessionCount: 0 })
   }
 
   #join(clientId: ClientId, group: Group): Group {

@@ -82,9 +82,7 @@ async function follow(
       from = page.next
       dropped = page.dropped
       for (const span of page.spans) {
-        let trace = gathered.get(span.traceId)
-        if (trace === undefined)
-          gathered.set(span.traceId, (trace = { spans: [], lastSpanAtMs: 0, isShown: false }))
+        const trace = gathered.getOrInsert(span.traceId, { spans: [], lastSpanAtMs: 0, isShown: false })
         trace.spans.push(span)
         trace.lastSpanAtMs = performance.now()
       }

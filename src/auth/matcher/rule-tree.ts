@@ -53,8 +53,7 @@ export class RuleTree {
     const level = rule.levels[depth]
     if (level === undefined) return this.#addEnd(rule)
     if (level.includes('\0')) (this.#shapes ??= new Set()).add(shapeOf(level))
-    const child = this.#children.get(level) ?? new RuleTree()
-    this.#children.set(level, child)
+    const child = this.#children.getOrInsertComputed(level, () => new RuleTree())
     child.add(rule, depth + 1)
   }
 

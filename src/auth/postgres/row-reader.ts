@@ -67,8 +67,7 @@ export class RowReader {
   }
 
   #request(requests: Requests, name: string): Promise<boolean> {
-    const request = requests.get(name) ?? Promise.withResolvers<boolean>()
-    requests.set(name, request)
+    const request = requests.getOrInsertComputed(name, () => Promise.withResolvers<boolean>())
     this.#running ??= this.#run()
     return request.promise
   }

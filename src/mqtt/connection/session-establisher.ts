@@ -178,9 +178,7 @@ export class SessionEstablisher {
   }
 
   #defer(request: ConnectRequest): void {
-    const deferred = this.#deferred.get(request.clientId)
-    if (deferred === undefined) this.#deferred.set(request.clientId, [request])
-    else deferred.push(request)
+    this.#deferred.getOrInsert(request.clientId, []).push(request)
   }
 
   #resumeDeferred(clientId: ClientId): void {

@@ -287,12 +287,11 @@ export class Wills {
   }
 
   #enqueue(session: Session, event: WillEvent): void {
-    const unsettled = this.#unsettled.get(session.clientId) ?? {
+    const unsettled = this.#unsettled.getOrInsert(session.clientId, {
       sessions: new Set(),
       cleanups: [],
       clients: [],
-    }
-    this.#unsettled.set(session.clientId, unsettled)
+    })
     unsettled.sessions.add(session)
     const ended = this.#endBoundsOf(session, event)
     this.#due.set(session, ended)

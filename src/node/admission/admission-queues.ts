@@ -36,9 +36,7 @@ export class AdmissionQueues {
   }
 
   add(key: unknown, applicant: Applicant, nowMs: number): void {
-    const queue = this.#queues.get(key) ?? []
-    queue.push({ applicant, sinceMs: nowMs })
-    this.#queues.set(key, queue)
+    this.#queues.getOrInsert(key, []).push({ applicant, sinceMs: nowMs })
     this.size++
   }
 

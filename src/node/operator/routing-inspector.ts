@@ -164,9 +164,7 @@ export class RoutingInspector implements RoutingControl {
     const { remoteIndex } = this.#node
     const reasons = new Map<RemoteNode, RouteReason[]>()
     const add = (node: RemoteNode, reason: RouteReason): void => {
-      const known = reasons.get(node)
-      if (known === undefined) reasons.set(node, [reason])
-      else known.push(reason)
+      reasons.getOrInsert(node, []).push(reason)
     }
     for (const node of unknown) add(node, { kind: 'unknown' })
     for (const node of exact) {

@@ -16,8 +16,7 @@ export function mergedMetrics(scrapes: readonly (string | undefined)[]): string 
       const head = lines.filter(line => line.startsWith('#')).join('\n')
       const samples = lines.filter(line => line !== '' && !line.startsWith('#'))
       const [name = ''] = /(?<=# TYPE )\S+/.exec(head) ?? []
-      const family = families.get(name) ?? { head, samples: [] }
-      families.set(name, family)
+      const family = families.getOrInsert(name, { head, samples: [] })
       family.samples.push(...samples.map(sample => labelled(sample, `worker="${worker}"`)))
     }
   }

@@ -119,8 +119,7 @@ export class StoreSharedPayloads implements SharedPayloads {
     if (payload === undefined) return this.release(rows, position)
     payload.referenceCount++
     this.release(rows, position)
-    const references = this.#references.get(rows) ?? new Map<number, SharedPayload>()
-    this.#references.set(rows, references.set(position, payload))
+    this.#references.getOrInsertComputed(rows, () => new Map()).set(position, payload)
   }
 
   /** Call after a message's row was deleted, or replaced by one without a reference. */
