@@ -5,7 +5,9 @@ import type { QoS } from '../../../core/qos.ts'
 import type { QueuedMessage } from '../session/delivery-queue.ts'
 import type { IdentifiedCopy } from '../session/session-client.ts'
 
-export type Recipient = Pick<LocalDelivery, 'isConnected' | 'tails'>
+export type Recipient = Pick<LocalDelivery, 'isConnected' | 'tails'> & {
+  readonly arrival?: object | undefined
+}
 
 /** What a client's session tells `RetainedRepeats` about the messages of its non-shared subscriptions. */
 export interface RepeatPort {

@@ -60,6 +60,8 @@ export class RetainedRepeats implements RepeatPort {
   readonly #outdated = new Map<Recipient, TopicSet>()
   /** By topic, the write that a session has sent last. Kept until its queue has been sent and its migration tails have ended. */
   readonly #lastSent = new Map<Recipient, Map<string, SentWrite>>()
+  /** By topic, the stamp that a migrated session has sent last. The key is `Session.arrival`, which outlasts the tails by a minute. */
+  readonly #sentSinceArrival = new WeakMap<object, Map<string, RetainedStamp>>()
   /** By topic, a write that a session has sent before an older one while this member did not know it. It is repeated once it is stored. */
   readonly #sentEarly = new WeakMap<Recipient, Map<string, RetainedStamp>>()
   /** The sessions that get a topic's stored write once it has been read, and whether each is known to have had it. */
@@ -102,6 +104,7 @@ export class RetainedRepeats implements RepeatPort {
 
   delivered(session: Recipient, write: RetainedEntry, copy: IdentifiedCopy, isSent: boolean): void {
     const { topic } = write
+    if (isSent) this.#noteSentSinceArrival(session, write)
     if (isSent && (hasTails(session) || this.awaitsCatchUp(session))) this.#noteSent(session, write, copy)
     if (this.#stored.isCurrent(write)) {
       this.#settle(session, topic)
@@ -149,6 +152,7 @@ export class RetainedRepeats implements RepeatPort {
     const write = stamp === message.stamp ? (message as RetainedEntry) : { ...message, stamp }
     const previous = this.#lastSent.get(session)?.get(write.topic)
     this.#noteSent(session, write, copy)
+    this.#noteSentSinceArrival(session, write)
     const isCurrent = this.#stored.isCurrent(write)
     if (isCurrent) {
       this.#stored.noteReceived(write, session)
@@ -245,9 +249,10 @@ export class RetainedRepeats implements RepeatPort {
   /** A write that predates a session's arrival is not forwarded to it here. The session may have sent an older one that seemed current. */
   #repeatIfBehind(session: Recipient, write: RetainedEntry): void {
     const { topic, stamp, qos } = write
-    const sent = this.#lastSent.get(session)?.get(topic)?.stamp ?? stamp
+    const sinceArrival = session.arrival && this.#sentSinceArrival.get(session.arrival)
+    const sent = this.#lastSent.get(session)?.get(topic)?.stamp ?? sinceArrival?.get(topic) ?? stamp
     if (compareStamps(sent, stamp) >= 0 || !this.#stored.hasChangedContent(write)) return
-    if (qos === 0) this.#postpone(session, topic)
+    if (qos === 0 || !this.awaitsCatchUp(session)) this.#postpone(session, topic)
     else this.#repeatWhenCaughtUp(session, topic)
   }
 
@@ -282,6 +287,13 @@ export class RetainedRepeats implements RepeatPort {
     sent.set(topic, { stamp: countsAsStored ? maxStamp : stamp, maxStamp, subscriptionIdentifiers })
     evictOldest(sent, SENT_TOPICS_MAX)
     this.#lastSent.set(session, sent)
+  }
+
+  #noteSentSinceArrival({ arrival }: Recipient, { topic, stamp }: RetainedEntry): void {
+    if (arrival === undefined) return
+    const sent = this.#sentSinceArrival.get(arrival) ?? new Map<string, RetainedStamp>()
+    this.#sentSinceArrival.set(arrival, sent.set(topic, stamp))
+    evictOldest(sent, SENT_TOPICS_MAX)
   }
 
   #noteIfUnstored(write: RetainedEntry): void {
