@@ -350,15 +350,17 @@ export class PublishIngress {
 
   /**
    * A write that this node has stored before has lost its stamp. One just below the stored write's lets that follow it, if the two differ
-   * (PROTOCOL 10.13). Without a stored write, the topic has been deleted, and its tombstone is gone.
+   * (PROTOCOL 10.13). Without a stored write, the topic's tombstone is gone, or a limit kept the write from being stored and stamped.
    */
   #asOutdated(message: Publication): Publication {
     const { retained, options } = this.#services
-    const { topic, retain } = message
+    const { topic, retain, payload, properties } = message
     if (!retain || !options.retainAvailable) return message
     const { sharing } = retained
     const stored = retained.entryOf(topic) ?? sharing?.recentOf(topic) ?? sharing?.view?.lookUp(topic)
     const isKnown = stored !== undefined && stored.stamp.time !== NO_VERSION.stamp.time
+    if (!isKnown && !retained.limits.hasRoomFor(topic, payload.length, properties?.length ?? 0, true))
+      return message
     return { ...message, stamp: isKnown ? { ...stored.stamp, time: stored.stamp.time - 1 } : OLDEST_STAMP }
   }
 
