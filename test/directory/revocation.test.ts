@@ -10,6 +10,7 @@ import { ClientAcl } from '../../src/auth/client-acl.ts'
 import { generateSecret } from '../../src/auth/password-hash.ts'
 import { ClientConnection } from '../../src/mqtt/connection/client-connection.ts'
 import { ClusterWorld } from '../node/support/cluster-world.ts'
+import { brokerOf } from '../regressions/support.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 import type { RuleSource } from '../../src/auth/rule-source.ts'
 
@@ -326,6 +327,44 @@ describe('revocation', function () {
     node.continue(false)
     await world.clock.advance(5000)
     assert.deepEqual([client.isConnected, world.receivedBy('c')], [true, []])
+  })
+
+  it('applies to the backlog of a client that reconnects before the scan', async () => {
+    const scene = await new Scene().start(1)
+    const { world } = scene
+    const client = await world.subscribe('c', 'node-2', 't/#', { username: 'ann' })
+    client.disconnect()
+    await scene.publish(3)
+    // The scan for this change delays the next one.
+    await scene.update({ clientIds: ['c'] })
+    world.clock.schedule(50, () => client.connect())
+    await scene.edit(removeRole)
+    await world.clock.advance(500)
+    assert.deepEqual([client.isConnected, world.receivedBy('c')], [true, []])
+  })
+
+  it('drops the backlog of a subscription that a new user may not inherit, even in a later connection', async () => {
+    const scene = await new Scene().start(1)
+    const { world } = scene
+    for (const { mqtt } of world.nodes.map(brokerOf)) {
+      const { userTag: _, ...unbound } = mqtt.access
+      mqtt.setAccess(unbound)
+    }
+    const acl = [...rules('deny', 'eq t/#'), ...ALLOW]
+    await scene.edit(({ users }) => users.put('bob', { passwordHash: PASSWORD_HASH, acl }, {}))
+    const client = await world.subscribe('c', 'node-2', 't/#', { username: 'ann' })
+    client.subscribe({ filter: 'kept/#', qos: 1, barrier: 'all' })
+    await world.clock.advance(500)
+    client.disconnect()
+    // These fill the window of the first connection, which acknowledges none.
+    await scene.publish(100, 'kept')
+    await scene.publish(3)
+    const first = await world.connect('c', 'node-2', { username: 'bob', answer: () => undefined })
+    first.disconnect()
+    await world.connect('c', 'node-2', { username: 'bob' })
+    await world.clock.advance(500)
+    const topics = new Set(world.history.deliveries.map(({ topic }) => topic))
+    assert.deepEqual([topics.has('kept/99'), topics.has('t/0')], [true, false])
   })
 
   it('is not confirmed without a node that serves on peer leases, unknown to the contacted node', async () => {

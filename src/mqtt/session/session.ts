@@ -89,10 +89,12 @@ export class Session extends SessionDelivery implements LocalDelivery {
 
   /** Sets the identity of the connecting client and its own ACL, if any. An empty username means anonymous. */
   identify(username = '', ownRules?: Grant['rules']): void {
-    if (this.#rights.isForIdentity(username, ownRules)) return this.#reviewSubscriptions()
+    const isSameIdentity = this.#rights.isForIdentity(username, ownRules)
     const wasLimited = this.rights.isLimited
+    // The same identity may have lost rights in a change that `Reauthorization` has yet to apply to this session.
     this.#setRights(SessionRights.of(this.clientId, this.services.access.policy, username, ownRules))
     this.#reviewSubscriptions()
+    if (isSameIdentity) return
     // A login with another identity does not inherit the subscriptions that it may not make.
     for (const text of this.#refused?.keys() ?? []) this.subscriptions.remove(text)
     if ((wasLimited || this.rights.isLimited) && this.subscriptions.size > 0)
@@ -132,8 +134,10 @@ export class Session extends SessionDelivery implements LocalDelivery {
 
   #reviewSubscriptions(): void {
     const { rights } = this
+    // The backlog may still have messages of a refused subscription that has been removed.
+    const earlier = this.queuedCount > 0 ? (this.#refused ?? []) : []
     const refused = rights.isLimited
-      ? [...this.subscriptions].filter(
+      ? [...earlier, ...this.subscriptions].filter(
           ([, { filter, group }]) => !isQueueFilter(filter) && !rights.maySubscribe(filter, group),
         )
       : []
