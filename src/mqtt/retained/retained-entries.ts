@@ -14,10 +14,6 @@ export type RetainedServices = LimitServices &
 
 const NO_PAYLOAD = Buffer.alloc(0)
 
-export function isEntry(publication: Publication): publication is RetainedEntry {
-  return publication.stamp !== undefined
-}
-
 /** Builds an entry with copied properties. Its payload may be a view, and must be copied if it is kept in memory. */
 export function entryOf(publication: Publication, stamp: RetainedStamp): RetainedEntry {
   const { topic, payload, qos, properties, expiresAtMs } = publication
@@ -33,11 +29,6 @@ export function entryOf(publication: Publication, stamp: RetainedStamp): Retaine
   }
   if ((publication as RetainedEntry).isExpiry === true) return { ...entry, isExpiry: true }
   return isAbsent(publication) ? { ...entry, absentBytes: publication.absentBytes } : entry
-}
-
-/** Sets the stamp in place, which is safe because the publication has not been routed yet. */
-export function stampWith(publication: { stamp?: RetainedStamp | undefined }, stamp: RetainedStamp): void {
-  publication.stamp = stamp
 }
 
 /**

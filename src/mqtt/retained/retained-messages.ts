@@ -48,13 +48,7 @@ import { RetainedTombstones } from './retained-tombstones.ts'
 import { RetainedChecksums } from './retained-checksums.ts'
 import { ScanBudget } from './scan-budget.ts'
 import { StoredPayloads } from './stored-payloads.ts'
-import {
-  entryOf,
-  isEntry,
-  stampWith,
-  withTombstoneExpiry,
-  type RetainedServices,
-} from './retained-entries.ts'
+import { entryOf, withTombstoneExpiry, type RetainedServices } from './retained-entries.ts'
 import { restamp } from './restamp.ts'
 
 interface Links {
@@ -207,7 +201,8 @@ export class RetainedMessages implements RetainedReplica {
     const origin = this.#origins.originOf(publisher, this.incarnation)
     const stamp = { time: time ?? this.hybridClock.next(), origin }
     this.hybridClock.restore(stamp.time)
-    stampWith(publication, stamp)
+    // Setting the stamp in place is safe, because the publication has not been routed yet.
+    Object.assign(publication, { stamp })
     const isNewest = time === undefined || time > (this.entryOf(topic)?.stamp.time ?? 0)
     if (hasRoom && isNewest) this.#store(entryOf(publication, stamp))
     return true
@@ -392,7 +387,7 @@ export class RetainedMessages implements RetainedReplica {
 
   entryOf(topic: string): RetainedEntry | undefined {
     const message = this.#index.get(topic)
-    return message !== undefined && isEntry(message) ? message : this.tombstones.get(topic)
+    return message?.stamp === undefined ? this.tombstones.get(topic) : (message as RetainedEntry)
   }
 
   /** Starts an `expiryScan`, unless another scan is running. */
