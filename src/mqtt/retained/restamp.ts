@@ -1,12 +1,8 @@
-import type { HybridClock } from '../../../core/hybrid-clock.ts'
-import type { RetainedEntry } from '../../../core/ports/retained.ts'
+import type { RetainedEntry, RetainedReplica } from '../../../core/ports/retained.ts'
 import { isAbsent } from '../../../core/retained/retained-entry.ts'
 
-interface Replica {
-  readonly hybridClock: HybridClock
-  read(entry: RetainedEntry, done: (whole: RetainedEntry | undefined) => void): void
+interface Replica extends Pick<RetainedReplica, 'hybridClock' | 'read' | 'discard'> {
   isCurrent(entry: RetainedEntry): boolean
-  discard(topic: string): void
   readonly onRestamp: ((topic: string) => void) | undefined
 }
 

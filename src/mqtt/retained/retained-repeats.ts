@@ -84,7 +84,7 @@ export class RetainedRepeats implements RepeatPort {
   constructor(retained: RetainedMessages, services: RepeatServices) {
     this.#services = services
     this.#retained = retained
-    this.#stored = new StoredWrites(retained, services.timeline, services.clock)
+    this.#stored = new StoredWrites(retained, services)
     this.#doubted = new DoubtedWrites(retained, services, (write, sessions) => {
       this.#stored.noteFound(write)
       for (const session of sessions)

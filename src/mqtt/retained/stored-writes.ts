@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../../core/ports/clock.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { Publication } from '../../../core/publication.ts'
 import {
@@ -9,7 +9,7 @@ import {
   tombstoneOf,
   wholeOf,
 } from '../../../core/retained/retained-entry.ts'
-import type { Timeline } from '../../../core/timeline.ts'
+import type { MqttServices } from '../mqtt-services.ts'
 import type { Recipient } from './repeat-port.ts'
 import type { RetainedMessages } from './retained-messages.ts'
 
@@ -26,18 +26,16 @@ type ReadDone = (write: Publication | undefined, isUnreachable?: boolean) => voi
 /** Finds a topic's stored write, a message or a deletion, whether this member has its own index or shares one (PROTOCOL 10.11). */
 export class StoredWrites {
   readonly #retained: RetainedMessages
-  readonly #timeline: Pick<Timeline, 'now'>
-  readonly #clock: Clock
+  readonly #services: Pick<MqttServices, 'clock' | 'timeline'>
   /** Writes that this member has not stored: recent ones from migrations, deletions that are too old to store, and those of `noteFound`. */
   readonly #ahead = new Map<
     string,
     { readonly write: RetainedEntry; readonly sentBy: Set<Recipient> | undefined; readonly expiry: Timer }
   >()
 
-  constructor(retained: RetainedMessages, timeline: Pick<Timeline, 'now'>, clock: Clock) {
+  constructor(retained: RetainedMessages, services: Pick<MqttServices, 'clock' | 'timeline'>) {
     this.#retained = retained
-    this.#timeline = timeline
-    this.#clock = clock
+    this.#services = services
   }
 
   /** Call for a current write that a session has had. An old one may have been deleted since, unless it is itself a deletion. */
@@ -62,7 +60,7 @@ export class StoredWrites {
   #keep(write: RetainedEntry, sentBy: Set<Recipient> | undefined): void {
     const { topic } = write
     this.#ahead.get(topic)?.expiry.cancel()
-    const expiry = this.#clock.schedule(KEEP_MS, () => this.#ahead.delete(topic))
+    const expiry = this.#services.clock.schedule(KEEP_MS, () => this.#ahead.delete(topic))
     this.#ahead.set(topic, { write, sentBy, expiry })
   }
 
@@ -137,7 +135,7 @@ export class StoredWrites {
       // Start over: a session that has had the new write and then an older one waits for this read too.
       const isReplaced = compareStamps((this.latestOf(entry.topic) ?? entry).stamp, entry.stamp) > 0
       if (isReplaced) return this.read(entry.topic, done)
-      const isExpired = ((whole ?? entry).expiresAtMs ?? Infinity) <= this.#timeline.now()
+      const isExpired = ((whole ?? entry).expiresAtMs ?? Infinity) <= this.#services.timeline.now()
       if (whole === undefined) return done(undefined, isAbsent(entry) && !isExpired)
       done(!isExpired && this.isCurrent(whole as RetainedEntry) ? whole : undefined)
     }
