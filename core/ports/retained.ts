@@ -15,6 +15,8 @@ export type RetainedEntry = Publication & {
   readonly storedBytes?: number
   /** Set only together with `storedBytes`: the entry including its payload, while that is cached in memory. */
   whole?: RetainedEntry | undefined
+  /** Replaced with an equal copy when `whole` is set. */
+  properties: Uint8Array | undefined
   /** Marks a tombstone that no client has published, because its message has expired. It is neither stored nor sent. */
   readonly isExpiry?: true
 }

@@ -190,7 +190,9 @@ export class StoredPayloads {
   }
 
   #cache(entry: RetainedEntry, whole: RetainedEntry, sequence: number): void {
-    entry.whole = whole
+    // The properties may be a slice of Node's buffer pool, which would keep a whole 64 KiB slab alive.
+    entry.properties &&= new Uint8Array(entry.properties)
+    entry.whole = { ...whole, properties: entry.properties }
     this.#cached.push({ entry, sequence })
     this.#cachedCount++
     this.#cachedBytes += bytesOf(whole)

@@ -66,6 +66,24 @@ describe('StoredPayloads (retained-message payloads on disk, with a cache in mem
     assert.equal(kept.filter(({ whole }) => whole !== undefined).length, 2)
   })
 
+  for (const [cause, mayBypass] of [
+    ['write', false],
+    ['read', true],
+  ] as const)
+    it(`copies the properties out of a pooled slab when a ${cause} caches the message`, async () => {
+      const contentType = [0x03, 0, 1, 0x61]
+      const slab = new Uint8Array(64 * 1024)
+      slab.set(contentType)
+      const written = { ...message('a'), properties: slab.subarray(0, contentType.length) }
+      const entry = payloads.keep(written, journal.put(written), mayBypass)
+      await clock.advance(5)
+      assert.equal(await read(entry), 'of a')
+      for (const properties of [entry.properties, entry.whole?.properties]) {
+        assert.equal(properties?.buffer.byteLength, contentType.length)
+        assert.deepEqual([...properties], contentType)
+      }
+    })
+
   it('stays within its memory limit once the journal has committed, and reads the rest from disk', async () => {
     const kept = Array.from({ length: 50 }, (_, i) => keep(message(`t/${i}`)))
     assert(
