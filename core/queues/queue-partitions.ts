@@ -53,6 +53,11 @@ function partitionsIn(
   })
 }
 
+/** True if a restored coordination store gave two resizes the same number. Their partitions are unrelated, but have the same names. */
+export function areRivalResizes(a: QueueDeclaration, b: QueueDeclaration): boolean {
+  return a.resizeNumber === b.resizeNumber && a.resizeId !== b.resizeId
+}
+
 /** Adds up the counters of partitions. Older releases omit some counters. */
 export function sumCounters(all: readonly (Partial<QueueCounters> | undefined)[]): QueueCounters {
   const sum = { done: 0, refused: 0, deadLetters: 0, dropped: 0, expired: 0 }

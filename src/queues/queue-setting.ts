@@ -5,6 +5,7 @@ import type { FollowedKind } from '../../coordination/settings/setting-kind.ts'
 import type { QueueDeclaration } from '../../core/ports/queues.ts'
 import { fromStoredConnector } from '../../core/queues/connector-queue.ts'
 import { declarationFormat } from '../../core/queues/declaration-format.ts'
+import { areRivalResizes } from '../../core/queues/queue-partitions.ts'
 
 interface Tombstone {
   readonly name: string
@@ -63,10 +64,10 @@ export const queueSetting: FollowedKind<QueueRecord> = {
     if (stored === undefined) return true
     if (stored.id !== cached.id)
       return cached.former?.includes(stored.id ?? stored.former.at(-1) ?? '') === true
-    return (
-      ((cached.resizeNumber ?? 0) - (stored.resizeNumber ?? 0) ||
-        (cached.revision ?? 0) - (stored.revision ?? 0)) > 0
-    )
+    if (cached.resizeNumber !== stored.resizeNumber)
+      return (cached.resizeNumber ?? 0) > (stored.resizeNumber ?? 0)
+    // The stored resize stays whatever its revision, because its partitions are already in use under the shared names.
+    return !areRivalResizes(cached, stored) && (cached.revision ?? 0) > (stored.revision ?? 0)
   },
 
   /** A queue conflicts if the store has deleted it, or uses its name for another. The tombstone of another queue is overwritten. */

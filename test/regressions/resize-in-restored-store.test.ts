@@ -18,6 +18,23 @@ describe('A queue whose last resize is missing from a restored coordination stor
     await publish(stage, await connected(stage, 'p', node), 'q', 12)
   }
 
+  /** Declares `q` and `other`. The first node runs briefly after the backup, so it detects a restore unless another backup is taken. */
+  async function startWithFirstNodeDown(stage: Stage): Promise<[SimNode, SimNode, SimNode]> {
+    const [stale, first, second] = stage.world.nodes as [SimNode, SimNode, SimNode]
+    await stage.boot([first, second])
+    await stage.declare({ name: 'other' })
+    await declareAndBackUp(stage)
+    await stage.boot([stale])
+    stop(stale)
+    await stage.pass(20)
+    return [stale, first, second]
+  }
+
+  /** Every write raises the store's revision, and with it the fencing tokens of later claims. */
+  async function raiseTokens(stage: Stage): Promise<void> {
+    for (let count = 100; count > 0; count--) await stage.update('other', { answerMs: 1000 + count })
+  }
+
   async function consumedCount(stage: Stage, node: SimNode): Promise<number> {
     await stage.pass(20)
     stage.client('w', () => ({ reasonCode: 0, delayMs: 1 }), 'q').connect(node.nodeId)
@@ -70,6 +87,25 @@ describe('A queue whose last resize is missing from a restored coordination stor
     assert.equal(stage.got('w').length, 12)
   })
 
+  it('keeps its messages if the resize number is reused and the store has also lost an update', async () => {
+    const stage = new Stage(1, 3)
+    const [stale, ...others] = await startWithFirstNodeDown(stage)
+    stage.world.backUpStore()
+    await resizeAndPublish(stage, others[0])
+    await stage.update('q', { answerMs: 2000 })
+    await stage.pass(2)
+    for (const node of others) stop(node)
+
+    stage.world.replaceStore('backup')
+    await stage.boot([stale])
+    assert.equal(await stage.resize('q', 4), 'resized')
+    await stage.pass(5)
+    await stage.boot(others)
+    await stage.pass(20)
+    await publish(stage, await connected(stage, 'later', others[0]), 'q', 12)
+    assert.equal(await consumedCount(stage, stale), 24)
+  })
+
   for (const [onOwnerLost, detectsRestore] of [
     ['wait', false],
     ['fresh', true],
@@ -84,19 +120,11 @@ describe('A queue whose last resize is missing from a restored coordination stor
         ['the same', 3, 'lower'],
       ] as const)
         it(`keeps its messages if the resize to ${partitions} takes ${number} resize number${tokens === undefined ? '' : ' and lower fencing tokens'}`, async () => {
-          const stage = new Stage(1, 3, [], onOwnerLost)
-          const [stale, first, second] = stage.world.nodes as [SimNode, SimNode, SimNode]
-          await stage.boot([first, second])
-          await stage.declare({ name: 'other' })
-          await declareAndBackUp(stage)
-          await stage.boot([stale])
-          stop(stale)
-          await stage.pass(20)
+          const stage = new Stage(1, 3, [], { onOwnerLost })
+          const [stale, first, second] = await startWithFirstNodeDown(stage)
           if (!detectsRestore) stage.world.backUpStore()
           if (number === 'a lower') await stage.resize('other', 2)
-          // Every write raises the store's revision, and with it the tokens of later claims.
-          for (let count = tokens === undefined ? 0 : 100; count > 0; count--)
-            await stage.update('other', { answerMs: 1000 + count })
+          if (tokens === 'lower') await raiseTokens(stage)
           await resizeAndPublish(stage, first)
           // Some of these messages stay in the outbox of the first node.
           stop(second)

@@ -25,7 +25,7 @@ import {
   queueNameOf,
   queuePrefix,
 } from '../../../core/queues/queue-names.ts'
-import { partitionRoute, queueOfPartition } from '../../../core/queues/queue-partitions.ts'
+import { areRivalResizes, partitionRoute, queueOfPartition } from '../../../core/queues/queue-partitions.ts'
 import { releaseHeld } from '../../mqtt/migration/arrival-waits.ts'
 import { withoutWaits } from '../../mqtt/migration/tail-marks.ts'
 import { Session } from '../../mqtt/session/session.ts'
@@ -326,9 +326,9 @@ export class QueueSession extends Session {
     const { declaredAs } = this
     const queue = this.#declarations.get(this.#queueName)
     if (declaredAs === undefined || queue === undefined) return false
-    const { id, resizeNumber, resizeId } = declaredAs.part?.of ?? declaredAs
-    // Two resizes with one number create unrelated partitions of the same name. Even an empty one may have forwards pending.
-    const isUnrelated = resizeNumber === queue.resizeNumber && resizeId !== queue.resizeId
+    const { id } = declaredAs.part?.of ?? declaredAs
+    // Even an empty partition of a rival resize may have forwards pending.
+    const isUnrelated = areRivalResizes(declaredAs, queue)
     if (this.queue.size === 0 && !isUnrelated) return false
     if (queue.former?.includes(id) === true) return false
     if (id === queue.id) {

@@ -2,6 +2,7 @@ import type { QueueChanges, QueueOptions, QueueStatus } from '../../../core/port
 import type { ClientProfile, ConsumerResponse } from '../../../sim/clients/client-profile.ts'
 import { type DeliveryRecord, History } from '../../../sim/clients/history.ts'
 import { SimClient } from '../../../sim/clients/sim-client.ts'
+import type { WorldOptions } from '../../../sim/world/environment.ts'
 import type { SimNode } from '../../../sim/world/sim-node.ts'
 import { World } from '../../../sim/world/world.ts'
 
@@ -21,7 +22,7 @@ export class Stage {
     copies: number,
     nodes = 2,
     queues: readonly QueueOptions[] = [],
-    onOwnerLost?: 'wait' | 'fresh',
+    options: Partial<WorldOptions> = {},
   ) {
     const latency = { baseMs: 0.2, jitterMs: 0.1, tailShare: 0, tailMs: 0, bytesPerMs: 100_000 }
     const gossip = { lost: 0, doubled: 0, delayMs: 1 }
@@ -33,7 +34,7 @@ export class Stage {
       isDetailed: false,
       copies,
       queues,
-      onOwnerLost,
+      ...options,
     })
   }
 
