@@ -143,15 +143,17 @@ export class BrokerQueues implements QueueControl, Feature {
 
   /** Loads the declarations. Rejects with COORDINATION_UNAVAILABLE. */
   async load(): Promise<void> {
-    const mqtt = this.#ports.mqtt()
-    this.#sessions = mqtt.sessions.held
+    this.#sessions = this.#ports.mqtt().sessions.held
+    const stored = [...this.#sessions.loaded.values()].filter(session => session instanceof QueueSession)
     const loaded = new Promise<true>(resolve => (this.#onLoaded = () => resolve(true)))
-    this.records.start(ownDeclarations(mqtt))
-    if (await within(this.#ports.clock, LOAD_TIMEOUT_MS, loaded)) return
-    throw new GrapevineError(
-      'COORDINATION_UNAVAILABLE',
-      'could not read the queue declarations from the coordination store; check that it is reachable, then start the node again',
-    )
+    this.records.start(stored.flatMap(({ declaredAs }) => declaredAs?.part?.of ?? declaredAs ?? []))
+    if (!(await within(this.#ports.clock, LOAD_TIMEOUT_MS, loaded)))
+      throw new GrapevineError(
+        'COORDINATION_UNAVAILABLE',
+        'could not read the queue declarations from the coordination store; check that it is reachable, then start the node again',
+      )
+    const { claimed, current } = this.#ports.coordinator.epoch
+    if (claimed < current) for (const session of stored) session.yieldToRival()
   }
 
   /** Declares the configured queues and starts the periodic checks. */
@@ -449,13 +451,4 @@ export class BrokerQueues implements QueueControl, Feature {
     const { entry } = await this.#ports.store.get(this.#ports.keys.session(clientId))
     return entry && decodeOwnership(entry)
   }
-}
-
-/** Returns the declarations that are stored with this node's queue sessions. They may be out of date. */
-function ownDeclarations({ sessions }: MqttBroker): readonly QueueDeclaration[] {
-  return [...sessions.held.loaded.values()].flatMap(session =>
-    session instanceof QueueSession && session.declaredAs !== undefined
-      ? [session.declaredAs.part?.of ?? session.declaredAs]
-      : [],
-  )
 }

@@ -87,6 +87,29 @@ describe('A queue whose last resize is missing from a restored coordination stor
     assert.equal(stage.got('w').length, 12)
   })
 
+  it('keeps the messages of a node that reused the resize number and is down when the others return', async () => {
+    // The outboxes for the offline nodes hold further copies of the messages, up to this limit.
+    const stage = new Stage(1, 3, [], { outboxMessagesMax: 10 })
+    const [stale, ...others] = await startWithFirstNodeDown(stage)
+    stage.world.backUpStore()
+    await raiseTokens(stage)
+    await stage.resize('q', 3)
+    await stage.pass(12)
+    for (const node of others) stop(node)
+
+    stage.world.replaceStore('backup')
+    await stage.boot([stale])
+    assert.equal(await stage.resize('q', 3), 'resized')
+    await stage.pass(5)
+    await publish(stage, await connected(stage, 'p', stale), 'q', 30)
+    stop(stale)
+    await stage.pass(20)
+    await stage.boot(others)
+    await stage.pass(20)
+    await stage.boot([stale])
+    assert.equal(await consumedCount(stage, stale), 30)
+  })
+
   it('keeps its messages if the resize number is reused and the store has also lost an update', async () => {
     const stage = new Stage(1, 3)
     const [stale, ...others] = await startWithFirstNodeDown(stage)
@@ -118,6 +141,7 @@ describe('A queue whose last resize is missing from a restored coordination stor
         ['a higher', 4],
         ['a lower', 4],
         ['the same', 3, 'lower'],
+        ['the same', 4, 'lower'],
       ] as const)
         it(`keeps its messages if the resize to ${partitions} takes ${number} resize number${tokens === undefined ? '' : ' and lower fencing tokens'}`, async () => {
           const stage = new Stage(1, 3, [], { onOwnerLost })

@@ -319,6 +319,18 @@ export class QueueSession extends Session {
   }
 
   /**
+   * Call before reclaiming the session in a replaced coordination store. A partition of a rival resize must lose the record to the declared
+   * one, whatever their tokens: as the winner it would reject the forwards pending for its own share, and the loser would look superseded.
+   */
+  yieldToRival(): void {
+    const part = this.#declaration()?.part
+    if (part === undefined || part.resizeNumber !== part.of.resizeNumber) return
+    if (this.departure !== undefined || !areRivalResizes(this.declaredAs ?? part.of, part.of)) return
+    this.token = { ...this.token, epoch: 0 }
+    this.saveRecord()
+  }
+
+  /**
    * Called when another node owns the partition. Returns true if this session must be kept, because that node created its own partition
    * in a replaced coordination store and lacks these messages. `epoch` is the store's current one.
    */
