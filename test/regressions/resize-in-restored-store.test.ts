@@ -129,6 +129,25 @@ describe('A queue whose last resize is missing from a restored coordination stor
     assert.equal(await consumedCount(stage, stale), 24)
   })
 
+  it('stores new messages in a partition whose holder was paused while the resize number was reused', async () => {
+    const stage = new Stage(1, 3)
+    const [stale, ...others] = await startWithFirstNodeDown(stage)
+    stage.world.backUpStore()
+    await raiseTokens(stage)
+    await resizeAndPublish(stage, others[0])
+    for (const node of others) node.stop()
+    await stage.pass(20)
+
+    stage.world.replaceStore('backup')
+    await stage.boot([stale])
+    assert.equal(await stage.resize('q', 4), 'resized')
+    await stage.pass(5)
+    for (const node of others) node.continue(false)
+    await stage.pass(30)
+    await publish(stage, await connected(stage, 'later', stale), 'q', 24)
+    assert.equal(await consumedCount(stage, stale), 36)
+  })
+
   for (const [onOwnerLost, detectsRestore] of [
     ['wait', false],
     ['fresh', true],

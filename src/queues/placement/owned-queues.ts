@@ -17,7 +17,7 @@ import {
   routedFilters,
   queueNameOf,
 } from '../../../core/queues/queue-names.ts'
-import { queueOfPartition, sumCounters } from '../../../core/queues/queue-partitions.ts'
+import { partitionRoute, queueOfPartition, sumCounters } from '../../../core/queues/queue-partitions.ts'
 import type { MqttServices } from '../../mqtt/mqtt-services.ts'
 import { deadLetterOf, lateMessageOf } from '../partition/dead-letter.ts'
 import { OrphanedPartitions, type OrphanedPartitionsPorts } from './orphaned-partitions.ts'
@@ -168,6 +168,9 @@ export class OwnedQueues {
       // The declaration is gone, or has a new id, as when the queue is declared again in an emptied coordination store. Acknowledgements
       // with the old id no longer count, so take back the messages that consumers hold.
       else if (open !== undefined && open.declaration.id !== declaration?.id) this.#detach(name, session)
+      // After a rival resize (`areRivalResizes`), the same partition can have another share of the messages, and so needs a new route.
+      else if (open !== undefined && partitionRoute(open.declaration) !== partitionRoute(declaration))
+        this.#detach(name, session)
       if (session.departure !== undefined) continue
       session.abandonTails(this.#ports.isRetired)
       const { declaredAs, successor } = session
