@@ -205,7 +205,7 @@ export class BrokerQueues implements QueueControl, Feature {
       mqtt,
       records: this.records,
       memory: coordinator.epoch,
-      countersOf: partition => this.#owned?.countersOf(partition),
+      countersOf: partition => this.statusOf(partition),
       onReady,
       others: () => coordinator.members.filter(member => member.nodeId !== nodeId),
       announceRouted: routedResizeNumber => coordinator.presence.describe({ routedResizeNumber }),

@@ -9,7 +9,7 @@ import { NEVER_EXPIRES } from '../../../core/limits.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import { mix32, TopicHasher } from '../../../core/interest-hash.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
-import type { QueueCounters, QueueDeclaration, QueueStatus } from '../../../core/ports/queues.ts'
+import type { QueueDeclaration, QueueStatus } from '../../../core/ports/queues.ts'
 import {
   resizeMarkerTopic,
   queueClientId,
@@ -128,10 +128,6 @@ export class OwnedQueues {
       ...{ isRouted: open.isRouted, revision: open.declaration.revision ?? 0 },
       ...open.dispatcher.monitor.status(),
     }
-  }
-
-  countersOf(partition: string): QueueCounters | undefined {
-    return this.#open.get(partition)?.dispatcher.monitor.status()
   }
 
   /** Returns the dispatchers of the queue's partitions that are open on this node. */
