@@ -51,9 +51,9 @@ const POSITIONS = 1_000_000
 export class QueueSession extends Session {
   /** The node's services, with the queue's limits in `options`. */
   declare readonly services: MqttServices
-  /** Shared with `#declaration`, which is created before `this` exists. */
-  readonly #state: { isDisowned: boolean }
-  readonly #declaration: () => QueueDeclaration | undefined
+  /** True if another node owns the partition of this name, and this session is kept only as an orphan. */
+  isDisowned = false
+  readonly #name: string
   readonly #declarations: QueueRecords
   readonly #queueName: string
   #partitionRoute: string | undefined
@@ -93,10 +93,7 @@ export class QueueSession extends Session {
     services: MqttServices,
     declarations: QueueRecords,
   ) {
-    const name = queueNameOf(clientId) ?? ''
-    const state = { isDisowned: false }
-    const declaration = (): QueueDeclaration | undefined =>
-      state.isDisowned ? undefined : declarations.parts.get(name)
+    const declaration = (): QueueDeclaration | undefined => this.#declaration()
     const options = {
       ...services.options,
       get queueBytesMax() {
@@ -110,11 +107,14 @@ export class QueueSession extends Session {
       queueDrop: 'oldest' as const,
     }
     super(clientId, token, isClaimed, { ...services, options })
-    this.#state = state
-    this.#declaration = declaration
+    this.#name = queueNameOf(clientId) ?? ''
     this.#declarations = declarations
-    this.#queueName = queueOfPartition(name)
+    this.#queueName = queueOfPartition(this.#name)
     this.times = new EnqueueTimes(services.clock)
+  }
+
+  #declaration(): QueueDeclaration | undefined {
+    return this.isDisowned ? undefined : this.#declarations.parts.get(this.#name)
   }
 
   /** Defers to the dispatcher, which delivers once per event loop turn. */
@@ -313,11 +313,6 @@ export class QueueSession extends Session {
     return this.#declarations.get(this.#queueName)?.id === part.of.id
   }
 
-  /** True if another node owns the partition of this name, and this session is kept only as an orphan. */
-  get isDisowned(): boolean {
-    return this.#state.isDisowned
-  }
-
   /**
    * Call before reclaiming the session in a replaced coordination store. A partition of a rival resize must lose the record to the declared
    * one, whatever their tokens: as the winner it would reject the forwards pending for its own share, and the loser would look superseded.
@@ -354,7 +349,7 @@ export class QueueSession extends Session {
       })
     }
     this.isClaimed = false
-    return (this.#state.isDisowned = true)
+    return (this.isDisowned = true)
   }
 
   /** If this partition is orphaned (see orphaned-partitions.ts), the queue that now has its queue's name. */
