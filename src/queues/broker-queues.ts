@@ -80,8 +80,6 @@ export class BrokerQueues implements QueueControl, Feature {
   #owned: OwnedQueues | undefined
   #resizer: QueueResizer | undefined
   #checkTimer: Timer | undefined
-  /** Set by `load`, because stored partitions can lose their ownership before `start`. */
-  #sessions: MqttBroker['sessions']['held'] | undefined
   #mqtt: MqttBroker | undefined
   readonly #publish = async (
     message: Publication,
@@ -92,7 +90,7 @@ export class BrokerQueues implements QueueControl, Feature {
   }
   /** Queues from the configuration that have not been declared yet. */
   #missing: readonly QueueOptions[] = []
-  #onLoaded: () => void = () => undefined
+  readonly #loaded = Promise.withResolvers<true>()
   readonly #onKnown: (() => void)[] = []
 
   constructor(ports: QueuePorts) {
@@ -104,7 +102,7 @@ export class BrokerQueues implements QueueControl, Feature {
         this.#declareMissing()
         this.#changed()
         for (const listener of this.#onKnown) listener()
-        this.#onLoaded()
+        this.#loaded.resolve(true)
       },
     })
     const links = new QueueChannel({ ...ports, channel: coordinator.channel })
@@ -124,7 +122,7 @@ export class BrokerQueues implements QueueControl, Feature {
       declarations: this.records,
       connector: this.connector,
       epoch: () => coordinator.epoch.current,
-      sessionOf: clientId => this.#sessions?.get(clientId),
+      sessionOf: clientId => ports.mqtt().sessions.held.get(clientId),
     })
     transport.addPeerListener({
       onPeerUp: () => {
@@ -143,11 +141,10 @@ export class BrokerQueues implements QueueControl, Feature {
 
   /** Loads the declarations. Rejects with COORDINATION_UNAVAILABLE. */
   async load(): Promise<void> {
-    this.#sessions = this.#ports.mqtt().sessions.held
-    const stored = [...this.#sessions.loaded.values()].filter(session => session instanceof QueueSession)
-    const loaded = new Promise<true>(resolve => (this.#onLoaded = () => resolve(true)))
+    const { held } = this.#ports.mqtt().sessions
+    const stored = [...held.loaded.values()].filter(session => session instanceof QueueSession)
     this.records.start(stored.flatMap(({ declaredAs }) => declaredAs?.part?.of ?? declaredAs ?? []))
-    if (!(await within(this.#ports.clock, LOAD_TIMEOUT_MS, loaded)))
+    if (!(await within(this.#ports.clock, LOAD_TIMEOUT_MS, this.#loaded.promise)))
       throw new GrapevineError(
         'COORDINATION_UNAVAILABLE',
         'could not read the queue declarations from the coordination store; check that it is reachable, then start the node again',
@@ -250,11 +247,12 @@ export class BrokerQueues implements QueueControl, Feature {
     const queue = this.records.get(name)
     if (queue === undefined) return false
     const { remote } = this.#ports.routing
+    const { held } = this.#ports.mqtt().sessions
     const topic = `${queuePrefix(name)}any`
     for (const partition of this.records.partsOf(name)) {
       if (partition.part !== undefined && partition.part.resizeNumber !== (queue.resizeNumber ?? 0)) continue
       const clientId = queueClientId(partition.name)
-      const session = this.clients.isDisowned(clientId) ? undefined : this.#sessions?.get(clientId)
+      const session = this.clients.isDisowned(clientId) ? undefined : held.get(clientId)
       // A partition that was restored from disk stores messages even before it is opened.
       if (session?.subscriptions.get(`${queuePrefix(name)}#`) !== undefined) continue
       const route = partitionRoute(partition)
@@ -269,7 +267,7 @@ export class BrokerQueues implements QueueControl, Feature {
 
   stop(): void {
     this.records.follower.close()
-    this.#onLoaded()
+    this.#loaded.resolve(true)
     this.partitionConnections.stop()
     this.#owned?.stop()
     this.#resizer?.stop()
