@@ -58,10 +58,7 @@ export function queueMetrics(
 
 /** Counts each queue's consumers once, since every partition lists the same ones. */
 function consumerCount(here: readonly QueueStatus[]): number {
-  const byQueue = new Map<string, number>()
-  for (const { name, consumers } of here) {
-    const count = consumers.filter(({ isReader }) => !isReader).length
-    byQueue.set(name, Math.max(count, byQueue.get(name) ?? 0))
-  }
-  return [...byQueue.values()].reduce((sum, count) => sum + count, 0)
+  const countOf = ({ consumers }: QueueStatus): number => consumers.filter(({ isReader }) => !isReader).length
+  const queues = Map.groupBy(here, ({ name }) => name).values()
+  return queues.reduce((sum, partitions) => sum + Math.max(...partitions.map(countOf)), 0)
 }
