@@ -39,7 +39,7 @@ export interface QueueDeclaration {
   readonly revision?: number | undefined
   /** Serial number, unique in the cluster, of the resize that created the current partitions; absent if the queue was never resized. */
   readonly resizeNumber?: number | undefined
-  /** Random id of that resize, because a restored coordination store can issue its number again. Release 0.6.0 omits it. */
+  /** Random id of that resize, because a restored coordination store can issue its number again. Release 0.6.0 never changes it. */
   readonly resizeId?: string | undefined
   /** The partitions from before the last resize, until all are drained and removed. */
   readonly older?: QueueGeneration | undefined
