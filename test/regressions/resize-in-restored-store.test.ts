@@ -72,6 +72,21 @@ describe('A queue whose last resize is missing from a restored coordination stor
     assert.equal(await stage.resize('q', 1), 'resized')
   })
 
+  it('can be resized again once a node that stays down is forgotten', async () => {
+    const stage = await new Stage(1, 3).boot()
+    const [node, , down] = stage.world.nodes as [SimNode, SimNode, SimNode]
+    await declareAndBackUp(stage)
+    await stage.resize('q', 3)
+    await stage.pass(30)
+    stop(down)
+    stage.world.replaceStore('backup')
+    await stage.pass(60)
+    await assert.rejects(stage.resize('q', 4), /have not restored their queues/)
+    void node.broker?.coordinator.knownNodes.retire(down.nodeId)
+    await stage.pass(5)
+    assert.equal(await stage.resize('q', 4), 'resized')
+  })
+
   it('is told apart from a queue that was failed over and resized while its owner was down', async () => {
     const stage = await new Stage(2, 3).boot()
     const owner = stage.ownerOf(await stage.declare({ name: 'q' }))
