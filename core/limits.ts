@@ -239,6 +239,8 @@ export const limits = {
    * them.
    */
   retainedSettleMs: 10_000,
+  /** Younger payloads are rebalanced at once, because a holder that has left may have failed before it received them. */
+  retainedRecentMs: 30_000,
   /** Memory held by unsent responses to one peer in retained-message comparisons, mainly topic lists; beyond it its link is closed. */
   retainedRequestedBytesMax: 64 * 1024 * 1024,
   /** Average rate of retained-message comparisons that one peer may request; beyond it and the burst allowance, its link is closed. */

@@ -73,7 +73,7 @@ export class RetainedPlacement implements RetainedPayloads {
   #replica!: RetainedReplica
   #latest!: Pick<LatestRetained, 'latestOf'>
   #timer: Timer | undefined
-  /** Time of the last membership change; undefined once the scan for misplaced payloads that follows it has begun. */
+  /** Time of the last membership change; undefined once the complete scan for misplaced payloads that follows it has begun. */
   #membersChangedMs: number | undefined
   #bucket: number | undefined
   #round: Iterator<string> | undefined
@@ -161,8 +161,7 @@ export class RetainedPlacement implements RetainedPayloads {
     this.#confirmedBy.clear()
     this.#membersChangedMs = this.#components.clock.now()
     this.#nextRoundMs = 0
-    // A drain must know at once whether it has payloads to wait for.
-    this.#bucket = this.#isReplaced === true ? 0 : undefined
+    this.#bucket = 0
     this.#scanBuckets()
   }
 
@@ -301,7 +300,7 @@ export class RetainedPlacement implements RetainedPayloads {
 
   #onInterval(): void {
     const { clock } = this.#components
-    // Scan only after membership has settled, so that a quick restart does not move payloads.
+    // Scan for older payloads only after membership has settled, so that a quick restart does not move them.
     if (
       this.#membersChangedMs !== undefined &&
       clock.now() - this.#membersChangedMs >= limits.retainedSettleMs
@@ -325,13 +324,19 @@ export class RetainedPlacement implements RetainedPayloads {
   /** Finds misplaced payloads after a membership change, examining about `ENTRIES_PER_TURN` entries at a time. */
   #scanBuckets(): void {
     const replica = this.#replica
+    // A drain must know at once whether it has payloads to wait for.
+    const isComplete = this.#membersChangedMs === undefined || this.#isReplaced === true
+    const sinceMs = isComplete ? 0 : this.#components.clock.wallNow() - limits.retainedRecentMs
     let looked = 0
     while (this.#bucket !== undefined && looked < ENTRIES_PER_TURN) {
       looked += (SKIPPED_ENTRY_COST * replica.entryCount) / replica.bucketCount
-      for (const topic of replica.topicsOf(this.#bucket, { largerThan: this.#options.inlineBytesMax })) {
+      for (const topic of replica.topicsOf(this.#bucket, {
+        sinceMs,
+        largerThan: this.#options.inlineBytesMax,
+      })) {
         looked++
         const entry = replica.entryOf(topic)
-        if (entry !== undefined && this.#isMisplaced(entry)) this.#misplaced.add(topic)
+        if (entry !== undefined && this.#isMisplaced(entry)) this.#repairSoon(topic)
       }
       this.#bucket = this.#bucket + 1 < replica.bucketCount ? this.#bucket + 1 : undefined
     }

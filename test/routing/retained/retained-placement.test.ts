@@ -233,7 +233,7 @@ describe('payloads of large retained messages', () => {
 
   it('are copied to another node when a holder stays down, and removed from that node when the holder returns', async () => {
     publish(holders[0] as RetainedNode, TOPIC, LARGE)
-    await advance(2 * DIGEST_MS)
+    await advance(limits.retainedRecentMs + DIGEST_MS)
     for (const node of others) node.placement.cache.delete(TOPIC)
     const [gone, stays] = holders as [RetainedNode, RetainedNode]
     kill(gone)
@@ -248,6 +248,20 @@ describe('payloads of large retained messages', () => {
     const back = await restart(gone)
     await settle()
     assert.deepEqual(new Set(nodes.filter(node => node.holds(TOPIC))), new Set([stays, back]))
+  })
+
+  it('are copied at once if they were published between the failure of a holder and its removal from the members', async () => {
+    const [failed, publisher] = holders as [RetainedNode, RetainedNode]
+    failed.kill()
+    await advance(1000)
+    publish(publisher, TOPIC, LARGE)
+    await advance(9000)
+    nodes = nodes.filter(node => node !== failed)
+    meet(nodes)
+    await advance(200)
+    kill(publisher)
+    for (const node of nodes) node.placement.cache.delete(TOPIC)
+    for (const node of nodes) assert.equal(await read(node, TOPIC), LARGE)
   })
 
   it('are copied to a joining node only if that node is a holder, although it receives the metadata of every message', async () => {
