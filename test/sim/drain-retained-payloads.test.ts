@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { limits } from '../../core/limits.ts'
 import { RetainedStage } from './support/retained-stage.ts'
 
 describe('A drain that an operator requests', function () {
@@ -9,7 +10,7 @@ describe('A drain that an operator requests', function () {
   async function startWith(nodes: number, payload: string): Promise<RetainedStage> {
     const stage = await new RetainedStage({ nodes }).boot()
     for (const topic of topics) await stage.publish(nodes - 1, topic, payload)
-    await stage.pass(20_000)
+    await stage.pass(limits.retainedRecentMs)
     for (const { broker } of stage.world.nodes)
       for (const topic of topics) broker?.retainedReplication.placement.cache.delete(topic)
     return stage

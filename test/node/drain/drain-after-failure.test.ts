@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { limits } from '../../../core/limits.ts'
 import { isAbsent } from '../../../core/retained/retained-entry.ts'
 import type { SimNode } from '../../../sim/world/sim-node.ts'
 import { ClusterWorld } from '../support/cluster-world.ts'
@@ -44,7 +45,8 @@ describe('a drain just after the crash of another node', () => {
   async function afterCrashWithLargePayloads(workers: number): Promise<ClusterWorld> {
     const world = await ClusterWorld.start(2, { workers })
     await publishRetained(world, 'node-1', true)
-    await world.clock.advance(3000)
+    // A new holder would fetch recent payloads without waiting for the drain.
+    await world.clock.advance(limits.retainedRecentMs)
     world.workersOf('node-1').forEach(crash)
     const { coordinator } = world.node('node-0').broker!
     await until(world, () => coordinator.knownNodes.retired.size === workers)
