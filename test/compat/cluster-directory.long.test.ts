@@ -20,6 +20,9 @@ import { eventually } from '../support/polling.ts'
 import type { BrokerProcess } from '../support/broker-process.ts'
 import { checkDeliveries } from './stored-deliveries.ts'
 import { checkDevice } from './stored-device.ts'
+import { checkFormerMember } from './stored-former-member.ts'
+import { checkSharedProperties } from './stored-properties.ts'
+import { checkResizedQueue } from './stored-resize.ts'
 
 for (const release of readdirSync(clusterDirectories)) {
   const fixture = join(clusterDirectories, release)
@@ -27,6 +30,7 @@ for (const release of readdirSync(clusterDirectories)) {
   const hasBackups = existsSync(backupFile(fixture, 'a'))
   const hasDevice = releasesSince('d5cbae2').includes(release)
   const hasDeliveries = releasesSince('f71a6dc').includes(release)
+  const isSince070 = releasesSince('4df7eac').includes(release)
   const tag = release === releases.at(-1) ? ' @ci' : ''
 
   describe(`a cluster started on data written by release ${release}, with queues, workers and replicas`, function () {
@@ -53,6 +57,8 @@ for (const release of readdirSync(clusterDirectories)) {
       if (hasBackups) await checkConnectors(b)
       if (hasDevice) await checkDevice(b)
       if (hasDeliveries) await checkDeliveries(b)
+      if (isSince070) await checkSharedProperties(b)
+      if (isSince070) await checkResizedQueue(b)
     })
 
     it('fails over to the stored replicas when the node with two workers is permanently lost', async () => {
@@ -64,7 +70,17 @@ for (const release of readdirSync(clusterDirectories)) {
       if (hasBackups) await checkConnectors(b)
       if (hasDevice) await checkDevice(b)
       if (hasDeliveries) await checkDeliveries(b)
+      if (isSince070) await checkSharedProperties(b)
+      if (isSince070) await checkResizedQueue(b)
     })
+
+    if (isSince070)
+      it('lets a former member return from its disk', async () => {
+        const opened = await StoredCluster.open(directory)
+        cluster = opened
+        await opened.startBoth()
+        await checkFormerMember(() => opened.start('c'), opened.etcdUrl)
+      })
 
     if (!hasBackups) return
     it(`restores the backup of each node onto empty disks and an empty etcd${tag}`, async () => {
@@ -77,6 +93,8 @@ for (const release of readdirSync(clusterDirectories)) {
       await checkQueues(b)
       await checkConnectors(b)
       if (hasDeliveries) await checkDeliveries(b)
+      if (isSince070) await checkSharedProperties(b)
+      if (isSince070) await checkResizedQueue(b)
     })
   })
 }

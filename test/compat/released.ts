@@ -4,7 +4,16 @@ import { currentSurface, type OpenApi, type Surface } from './surface.ts'
 import { served } from '../support/served-metrics.ts'
 
 /** The released commits, oldest first. scripts/take-baseline.ts writes the fixtures of each. */
-export const releases = ['b931cbb', 'cd82b21', '114a115', '54f231d', '7f2782d', 'd5cbae2', 'f71a6dc'] as const
+export const releases = [
+  'b931cbb',
+  'cd82b21',
+  '114a115',
+  '54f231d',
+  '7f2782d',
+  'd5cbae2',
+  'f71a6dc',
+  '4df7eac',
+] as const
 
 /** Returns `first` and all later releases. */
 export function releasesSince(first: (typeof releases)[number]): string[] {

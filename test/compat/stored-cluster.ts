@@ -1,8 +1,8 @@
 /**
  * A fixture of an etcd cluster: node `a` with two workers and node `b` with one, which host each other's replicas. It holds
- * offline sessions, the queues of `storedQueues` and what stored-connectors.ts, stored-device.ts and stored-deliveries.ts add, and nothing in it
- * expires. The nodes are killed rather than stopped, so that the replicas remain eligible for failover. A backup file of each node lies beside its
- * data directory.
+ * offline sessions, the queues of `storedQueues` and the data that the other `stored-*.ts` files add, and nothing in it expires. The nodes
+ * are killed rather than stopped, so that the replicas remain eligible for failover. A backup file of both lies beside their data
+ * directories. Node `c` is a former member.
  */
 import assert from 'node:assert/strict'
 import { glob, mkdir, readFile, writeFile } from 'node:fs/promises'
@@ -21,8 +21,11 @@ import { BrokerProcess } from '../support/broker-process.ts'
 import { processTree, untilGone } from '../support/process-tree.ts'
 import { DELAY_CONNECTOR, writeDeliveries } from './stored-deliveries.ts'
 import { writeDevice } from './stored-device.ts'
+import { MEMBER_HORIZON_MS, writeFormerMember } from './stored-former-member.ts'
+import { writeSharedProperties } from './stored-properties.ts'
+import { RESIZED_QUEUE, writeResizedQueue } from './stored-resize.ts'
 
-const WORKERS = { a: 2, b: 1 }
+const WORKERS = { a: 2, b: 1, c: 1 }
 type NodeName = keyof typeof WORKERS
 const ETCD_FILE = 'etcd.json'
 
@@ -104,9 +107,9 @@ export class StoredCluster {
     }
   }
 
-  /** Starts both nodes with failover delayed, so that neither replaces the other during a slow start. */
+  /** Starts `a` and `b` with failover delayed, so that neither replaces the other during a slow start. */
   startBoth(flags: Readonly<Record<string, string>> = {}): Promise<[BrokerProcess, BrokerProcess]> {
-    const all = { 'sessions.standInAfterMs': '600000', ...flags }
+    const all = { 'sessions.failoverAfterMs': '600000', ...flags }
     return Promise.all([this.start('a', all), this.start('b', all)])
   }
 
@@ -152,7 +155,9 @@ async function relocated(dump: EtcdDump, directory: string): Promise<EtcdDump> {
 /** Returns the number of messages in the reachable partitions of each queue; undefined if none is reachable. */
 export async function queueDepths(node: BrokerProcess): Promise<Record<string, number | undefined>> {
   const { queues } = await node.ask<QueuesView>('/api/v1/queues')
-  const own = queues.filter(({ name }) => ![...storedConnectors, DELAY_CONNECTOR].includes(name))
+  const own = queues.filter(
+    ({ name }) => ![...storedConnectors, DELAY_CONNECTOR, RESIZED_QUEUE].includes(name),
+  )
   return Object.fromEntries(own.map(({ name, status }) => [name, status?.messages]))
 }
 
@@ -165,8 +170,13 @@ export function untilQueuesAreWhole(node: BrokerProcess): Promise<void> {
 export async function writeStoredCluster(directory: string): Promise<void> {
   const cluster = await StoredCluster.create(directory)
   try {
-    // With `sessions.copiesMin` 2, every acknowledged write is on a replica.
-    const [a, b] = await cluster.startBoth({ 'sessions.copiesMin': '2' })
+    // With `sessions.inSyncReplicasMin` 2, every acknowledged write is on a replica.
+    const flags = {
+      'sessions.inSyncReplicasMin': '2',
+      'coordination.memberHorizonMs': String(MEMBER_HORIZON_MS),
+    }
+    const [a, b] = await cluster.startBoth(flags)
+    await writeFormerMember(await cluster.start('c', flags), cluster.etcdUrl)
     await writeSessions(a, storedSessions.a)
     await writeSessions(b, storedSessions.b)
     for (const [name, { options }] of Object.entries(storedQueues)) {
@@ -190,6 +200,8 @@ export async function writeStoredCluster(directory: string): Promise<void> {
     await untilQueuesAreWhole(a)
     await writeConnectors(a)
     await writeDevice(a, cluster.etcdUrl)
+    await writeSharedProperties(a)
+    await writeResizedQueue(a)
     await writeDeliveries(a)
     // Publish these last. Every worker stores some of them and replicates in order, so their PUBACKs confirm that
     // all earlier writes are replicated too, unless a worker lags and its messages go through an outbox.
