@@ -252,7 +252,7 @@ export class Coordinator {
     await this.#membership.start(this.#registration.key)
     // Members of an unsupported release may have become ready since `checkMemberReleases`.
     const serving = this.refusedMembers.filter(({ state }) => state === 'ready')
-    if (serving.length > 0 && description.standIn === undefined) throw clusterTooOld(serving)
+    if (serving.length > 0 && description.promotedReplica === undefined) throw clusterTooOld(serving)
     // Known nodes are read after the members, so a node that joins between the two reads may briefly count as absent.
     if (!this.#hasLeft) await this.knownNodes.start()
     if (!this.#hasLeft) await this.mode.start()
@@ -298,7 +298,7 @@ export class Coordinator {
   /** Starts failover monitoring for the replicas hosted here; see `Failover`. */
   startFailover(
     held: () => readonly HostedReplica[],
-    onPromoted: (copy: HostedReplica) => void,
+    onPromoted: (replica: HostedReplica) => void,
     isOwnerRunning: PromotedReplicas['isOwnerRunning'] = () => Promise.resolve(false),
     isDamaged: (replica: HostedReplica) => Promise<boolean> = () => Promise.resolve(false),
   ): void {
@@ -308,7 +308,9 @@ export class Coordinator {
       onPromoted,
       isMember: id => this.#membership.list().some(({ nodeId }) => nodeId === id),
       isReplaced: failed =>
-        this.members.some(member => member.standIn === undefined && isNameOf(configuredIdOf(member), failed)),
+        this.members.some(
+          member => member.promotedReplica === undefined && isNameOf(configuredIdOf(member), failed),
+        ),
       mayTakeFrom: this.peerLeases.mayTakeFrom,
       isActive: () => this.presence.isActive(),
       ownIncarnation: () => this.incarnation,
@@ -392,7 +394,7 @@ export class Coordinator {
   /** True if that node's replica record lists an in-sync or promoted replica on a live member that is not itself a promoted replica. */
   hasReplicaOnMember(nodeId: NodeId): boolean {
     const hosts = this.replication.records.replicaHostsOf(nodeId)
-    return this.members.some(member => member.standIn === undefined && hosts.includes(member.nodeId))
+    return this.members.some(member => member.promotedReplica === undefined && hosts.includes(member.nodeId))
   }
 
   addListener(listener: CoordinatorListener): void {

@@ -50,7 +50,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   /** Selects whether interest changes travel by gossip (the default), through the coordination store, or both. */
   readonly feeds: InterestFeeds
   /** The last interest of offline nodes that may return. */
-  readonly gone: OfflineInterest
+  readonly offline: OfflineInterest
   readonly relay: MachineRelay
   /**
    * Asked before a member's interest is confirmed. To postpone the confirmation, it returns false, and calls `confirm` later unless the
@@ -140,7 +140,11 @@ export class InterestExchange implements InterestListener, RouteBarrier {
       indexed: nodeId => this.#members.get(nodeId)?.remote.state,
       onPaused: () => this.#members.forEach(member => this.#backlog.resend(member)),
     })
-    this.gone = new OfflineInterest({ ...context, sender: this.#sender, onHeld: () => this.#wakeDigests() })
+    this.offline = new OfflineInterest({
+      ...context,
+      sender: this.#sender,
+      onHeld: () => this.#wakeDigests(),
+    })
     gossip.onMessage((message, from) => this.#onGossip(message, from))
     transport.onFrame('interest', (from, frame) => this.#onFrame(from, frame, 'link'))
     relay.onFrame('interest', (from, frame) => this.#onFrame(from, frame, 'relay'))
@@ -222,11 +226,12 @@ export class InterestExchange implements InterestListener, RouteBarrier {
       if (!isCurrent || remote.isBehind) remote.markStale()
       const { summary } = remote
       remote.dispose(wanted.has(nodeId))
-      if (summary !== undefined && !wanted.has(nodeId)) this.gone.left(nodeId, summary, heardInRegistration)
+      if (summary !== undefined && !wanted.has(nodeId))
+        this.offline.left(nodeId, summary, heardInRegistration)
     }
     for (const member of members) {
       if (this.#members.has(member.nodeId)) continue
-      this.#members.set(member.nodeId, this.#newMember(member, this.gone.joined(member.nodeId)))
+      this.#members.set(member.nodeId, this.#newMember(member, this.offline.joined(member.nodeId)))
       this.#tracker.memberJoined(member.nodeId)
       if (this.#linked.get(member.nodeId) === member.incarnation) this.#onPeerUp(member)
     }
@@ -335,7 +340,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     const digests = new DigestTimer(clock, digestIntervalMs, firstDelayMs, () => {
       this.#sendDigest(member)
       // Peers do not acknowledge the digests of offline nodes.
-      return member.isAt(this.#local.sequence) && this.gone.isEmpty
+      return member.isAt(this.#local.sequence) && this.offline.isEmpty
     })
     const member: MemberInterest = new MemberInterest(
       remote,
@@ -362,7 +367,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     if (member?.remote.peer.incarnation !== incarnation) return
     member.linkDown()
     this.#tracker.linkDown(nodeId)
-    this.gone.linkDown(nodeId)
+    this.offline.linkDown(nodeId)
     this.#sender.cancel(nodeId)
     this.#changed()
   }
@@ -449,7 +454,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
         return undefined
       }
       case 'about':
-        return this.gone.onFrame(remote.peer.nodeId, frame.nodeId, frame.frame)
+        return this.offline.onFrame(remote.peer.nodeId, frame.nodeId, frame.frame)
       case 'envelopes':
         for (const envelope of frame.envelopes) this.relay.receive(remote.peer.nodeId, envelope)
         return undefined
@@ -478,7 +483,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.#backlog.resendOverdue(member)
     member.digestSequence = this.#local.sequence
     this.#context.transport.send(nodeId, 'interest', encodeDigest(this.#local.summary()))
-    this.gone.sendDigests(nodeId)
+    this.offline.sendDigests(nodeId)
   }
 
   #nodesWhere(condition: (member: MemberInterest) => boolean): readonly NodeId[] {

@@ -15,7 +15,7 @@ type RepairTransport = Pick<PeerTransport, 'send' | 'onDrain'>
 
 interface Transfer {
   readonly to: NodeId
-  readonly gone: NodeId | undefined
+  readonly offline: NodeId | undefined
   readonly frames: Iterator<Uint8Array, void>
   /** A frame that the transport refused; it is retried first. */
   refused: Uint8Array | undefined
@@ -47,10 +47,10 @@ export class RepairSender {
     })
   }
 
-  /** Sends a repair of this node's interest, or of the offline node `gone`. Replaces one in progress for the same peer and subject. */
-  send(to: NodeId, repair: InterestRepair, gone?: NodeId): void {
-    const transfer: Transfer = { to, gone, frames: framesOf(repair, gone), refused: undefined }
-    const key = keyOf(to, gone)
+  /** Sends a repair of this node's interest, or of the node `offline`. Replaces one in progress for the same peer and subject. */
+  send(to: NodeId, repair: InterestRepair, offline?: NodeId): void {
+    const transfer: Transfer = { to, offline, frames: framesOf(repair, offline), refused: undefined }
+    const key = keyOf(to, offline)
     this.#transfers.set(key, transfer)
     this.#ready.add(key)
     this.#pump()
@@ -61,8 +61,9 @@ export class RepairSender {
   }
 
   /** Cancels all repairs of the offline node's interest. */
-  cancelAbout(gone: NodeId): void {
-    for (const [key, transfer] of this.#transfers) if (transfer.gone === gone) this.#transfers.delete(key)
+  cancelAbout(offline: NodeId): void {
+    for (const [key, transfer] of this.#transfers)
+      if (transfer.offline === offline) this.#transfers.delete(key)
   }
 
   #pump(): void {
@@ -96,11 +97,11 @@ export class RepairSender {
   }
 }
 
-/** Returns the key of a repair to `to` about this node or the offline node `gone`. Node ids contain no `/`. */
-function keyOf(to: NodeId, gone = ''): string {
-  return `${to}/${gone}`
+/** Returns the key of a repair to `to` about this node or the node `offline`. Node ids contain no `/`. */
+function keyOf(to: NodeId, offline = ''): string {
+  return `${to}/${offline}`
 }
 
-function* framesOf(repair: InterestRepair, gone: NodeId | undefined): Generator<Uint8Array, void> {
-  for (const frame of repairFrames(repair)) yield gone === undefined ? frame : encodeAbout(gone, frame)
+function* framesOf(repair: InterestRepair, offline: NodeId | undefined): Generator<Uint8Array, void> {
+  for (const frame of repairFrames(repair)) yield offline === undefined ? frame : encodeAbout(offline, frame)
 }

@@ -18,7 +18,7 @@ const SAMPLES_MAX = 1440
 const SAMPLES_MIN = 36
 const SAMPLE_INTERVAL_MS = 30_000
 /** The run ends early at this many undelivered messages or problems, which bounds its memory. */
-const UNDER_WAY_MAX = 1_000_000
+const INFLIGHT_MAX = 1_000_000
 const PROBLEMS_MAX = 100
 
 export interface AgeOptions {
@@ -166,8 +166,8 @@ class Ageing {
       samples.push({ seconds, ...figures, ownCores, otherCores })
       this.#run.counts = this.#workload.counts
       this.#options.onSample(this.#run)
-      if (this.#workload.underWay > UNDER_WAY_MAX)
-        throw new Error(`more than ${UNDER_WAY_MAX} acknowledged messages have not arrived`)
+      if (this.#workload.inflight > INFLIGHT_MAX)
+        throw new Error(`more than ${INFLIGHT_MAX} acknowledged messages have not arrived`)
     }
   }
 

@@ -64,7 +64,7 @@ export class AgeWorkload {
   }
 
   /** Acknowledged messages that have not arrived, such as commands for sleeping devices. */
-  get underWay(): number {
+  get inflight(): number {
     return this.#ledger.missing.length
   }
 
@@ -100,7 +100,7 @@ export class AgeWorkload {
     if (!(await inTime(Promise.all(this.#loops)))) return ['some clients never got a response']
     if (!(await inTime(Promise.all(this.#devices.map(device => device.wake())))))
       violations.push('some devices could not connect at the end')
-    await this.#until(() => this.underWay === 0)
+    await this.#until(() => this.inflight === 0)
     const { missing, duplicates } = this.#ledger
     if (missing.length > 0)
       violations.push(`${missing.length} acknowledged messages were lost: ${missing.slice(0, 5).join('; ')}`)

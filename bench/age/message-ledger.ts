@@ -4,24 +4,24 @@ export class MessageLedger {
   /** Repeated arrivals of messages that must arrive exactly once. */
   duplicates = 0
   /** The messages that have not arrived, by payload; true once acknowledged. */
-  readonly #underWay = new Map<string, boolean>()
+  readonly #inflight = new Map<string, boolean>()
   #lastId = 0
 
   /** The acknowledged messages that have not arrived yet. */
   get missing(): string[] {
-    return [...this.#underWay].filter(([, isAcknowledged]) => isAcknowledged).map(([payload]) => payload)
+    return [...this.#inflight].filter(([, isAcknowledged]) => isAcknowledged).map(([payload]) => payload)
   }
 
   /** Passes a unique payload to `publish`, which resolves when the broker has acknowledged it. `label` identifies a lost message. */
   async send(label: string, publish: (payload: string) => Promise<void>): Promise<void> {
     const payload = `${label} #${++this.#lastId} at ${new Date().toISOString()}`
-    this.#underWay.set(payload, false)
+    this.#inflight.set(payload, false)
     await publish(payload)
     this.acknowledged++
-    if (this.#underWay.has(payload)) this.#underWay.set(payload, true)
+    if (this.#inflight.has(payload)) this.#inflight.set(payload, true)
   }
 
   receive(payload: string, isExactlyOnce: boolean): void {
-    if (!this.#underWay.delete(payload) && isExactlyOnce) this.duplicates++
+    if (!this.#inflight.delete(payload) && isExactlyOnce) this.duplicates++
   }
 }

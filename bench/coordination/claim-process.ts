@@ -33,7 +33,7 @@ export type ClaimRequest = {
   /** `batched`: several claims per etcd transaction, as a node does. `single`: one transaction per claim, for comparison. */
   how: 'batched' | 'single'
 } & (
-  | { kind: 'storm'; /** Number of claims kept in flight. */ underWay: number }
+  | { kind: 'storm'; /** Number of claims kept in flight. */ inflight: number }
   | { kind: 'paced'; perSecond: number }
 )
 
@@ -102,17 +102,17 @@ async function run(request: ClaimRequest): Promise<ClaimResult> {
     const loop = async (): Promise<void> => {
       while (performance.now() < endMs) await one(performance.now())
     }
-    await Promise.all(Array.from({ length: request.underWay }, loop))
+    await Promise.all(Array.from({ length: request.inflight }, loop))
   } else {
     const intervalMs = 1000 / request.perSecond
-    const underWay: Promise<void>[] = []
+    const inflight: Promise<void>[] = []
     for (let dueMs = performance.now(); dueMs < endMs; dueMs += intervalMs) {
       const waitMs = dueMs - performance.now()
       if (waitMs > 0) await sleep(waitMs)
       // Measure from now, so that a late timer does not count as claim latency.
-      underWay.push(one(performance.now()))
+      inflight.push(one(performance.now()))
     }
-    await Promise.all(underWay)
+    await Promise.all(inflight)
   }
   const cpu = process.cpuUsage(cpuBefore)
   const batches = claims.stats.batches - batchesBefore.batches

@@ -20,11 +20,11 @@ async function measureStorm(context: RunContext): Promise<Measurement> {
   const { timing, broker } = context
   const first = startClaimant(context, broker)
   const others = [1, 2].map(index => startClaimant(context, broker, index))
-  const storm = { kind: 'storm', how: 'batched', underWay: STORM_CLAIMS, ...timing } as const
+  const storm = { kind: 'storm', how: 'batched', inflight: STORM_CLAIMS, ...timing } as const
   const single = await first.call('run', {
     ...storm,
     how: 'single',
-    underWay: SINGLE_CLAIMS,
+    inflight: SINGLE_CLAIMS,
     prefix: 'single',
   })
   const one = await first.call('run', { ...storm, prefix: 'one' })

@@ -109,7 +109,7 @@ export class FleetNode {
       await sleep(POLL_MS, undefined, { signal })
     ) {
       const { nodeId, members } = await this.#status()
-      if (members.find(member => member.nodeId === nodeId)?.copy?.behindSinceMs === null) return
+      if (members.find(member => member.nodeId === nodeId)?.replica?.behindSinceMs === null) return
     }
     throw new Error(`the replica of ${this.name} did not catch up`)
   }
@@ -119,11 +119,11 @@ export class FleetNode {
     const endMs = performance.now() + READY_TIMEOUT_MS
     for (; performance.now() < endMs; await sleep(HEALTH_POLL_MS, undefined, { signal })) {
       const { members } = await this.#status()
-      const isHealthy = ({ state, standIn, copy }: (typeof members)[number]): boolean =>
+      const isHealthy = ({ state, promotedReplica, replica }: (typeof members)[number]): boolean =>
         state === 'ready' &&
-        standIn === undefined &&
-        copy?.behindSinceMs === null &&
-        members.some(({ nodeId }) => nodeId === copy.at)
+        promotedReplica === undefined &&
+        replica?.behindSinceMs === null &&
+        members.some(({ nodeId }) => nodeId === replica.at)
       if (members.length === nodes && members.every(isHealthy)) return
     }
     throw new Error('the cluster did not become healthy')

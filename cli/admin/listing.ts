@@ -27,19 +27,19 @@ export function fetchListing<Query extends object, View extends ListingPage>(
   const limit = Math.min(PAGE_MAX, wanted)
   const items: unknown[] = []
   const fetchAll = async (): Promise<View> => {
-    let silent: string[] = []
+    let unresponsive: string[] = []
     let outdated: string[] | undefined
     for (let { next } = argv; ;) {
       const page = await client.call(operation, { ...query, limit, next })
       items.push(...(page[field] as unknown[]))
-      silent = [...new Set([...silent, ...(page.silent ?? [])])]
+      unresponsive = [...new Set([...unresponsive, ...(page.unresponsive ?? [])])]
       outdated ??= page.outdated
       if (page.next === null || items.length >= wanted)
         return {
           ...page,
           [field]: items,
           outdated,
-          ...(silent.length > 0 && { silent, unresponsive: silent }),
+          ...(unresponsive.length > 0 && { unresponsive }),
         }
       next = page.next
     }
@@ -48,11 +48,11 @@ export function fetchListing<Query extends object, View extends ListingPage>(
 }
 
 /** Returns the lines that follow a listing which has more pages or lacks some nodes. */
-export function listingNotes({ next, silent = [], outdated = [] }: ListingPage): string[] {
+export function listingNotes({ next, unresponsive = [], outdated = [] }: ListingPage): string[] {
   return [
     next !== null && `there are more: --limit N shows more per page, --next ${next} shows the next page`,
-    silent.length > 0 &&
-      `the list is incomplete: ${silent.join(', ')} did not respond; run the command again`,
+    unresponsive.length > 0 &&
+      `the list is incomplete: ${unresponsive.join(', ')} did not respond; run the command again`,
     outdated.length > 0 && `the list is incomplete: ${outdated.join(', ')} must be upgraded for this listing`,
   ].flatMap(note => (note === false ? [] : ['', note]))
 }

@@ -11,7 +11,7 @@ type ListedNode = NodesView['nodes'][number]
 /** Lists the members whose admin API the mesh reaches. Promoted replicas have none, and pending members have no link. */
 export async function fetchAdminNodes(client: AdminClient): Promise<ListedNode[]> {
   return (await client.call(clusterOps.nodes)).nodes.filter(
-    ({ standIn, isPending }) => standIn === undefined && isPending !== true,
+    ({ promotedReplica, isPending }) => promotedReplica === undefined && isPending !== true,
   )
 }
 
@@ -44,10 +44,10 @@ export async function clientOf(client: AdminClient, nodeId: string): Promise<Adm
     )
   }
   if (member.self) return client
-  if (member.standIn !== undefined)
+  if (member.promotedReplica !== undefined)
     throw new GrapevineError(
       'NODE_UNKNOWN',
-      `${nodeId} is down and failing over: its replica was promoted on ${member.standIn}; see grapevine status`,
+      `${nodeId} is down and failing over: its replica was promoted on ${member.promotedReplica}; see grapevine status`,
     )
   return reach(client, member)
 }

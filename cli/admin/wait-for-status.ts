@@ -49,9 +49,9 @@ async function fetchGaps(client: AdminClient, goal: WaitGoal): Promise<string[]>
   // A node knows only its own links and readiness, and the other nodes' replicas as of their last report.
   const requests = status.cluster.members
     .filter(({ self }) => !self)
-    .map(async ({ nodeId, copy }) => {
+    .map(async ({ nodeId, replica }) => {
       const own = await client.viaProxy(nodeId).call(statusOps.show)
-      const isUnreported = !copy && own.cluster.members.some(member => member.self && member.copy)
+      const isUnreported = !replica && own.cluster.members.some(member => member.self && member.replica)
       // Until that report, the status printed after the wait would show no replica.
       if (goal.condition === 'healthy' && isUnreported) return [`${nodeId} to report its replica`]
       return statusGaps(own, goal)
@@ -73,14 +73,16 @@ function statusGaps({ ready, checks, cluster }: NodeStatusView, { condition, nod
   ]
 }
 
-function memberGaps({ nodeId: responder, members, gone = [] }: ClusterStatusView): string[] {
+function memberGaps({ nodeId: responder, members, offline = [] }: ClusterStatusView): string[] {
   return [
-    ...members.flatMap(({ nodeId, standIn, state, linkUp }) => {
-      if (standIn !== undefined) return `the failover of ${nodeId} to complete`
+    ...members.flatMap(({ nodeId, promotedReplica, state, linkUp }) => {
+      if (promotedReplica !== undefined) return `the failover of ${nodeId} to complete`
       if (!linkUp) return `the link from ${responder} to ${nodeId}`
       return state === 'ready' ? [] : `${nodeId} to be ready (${state})`
     }),
-    ...gone.map(({ nodeId, isCopyAtHand }) => `${nodeId} to return${isCopyAtHand ? ' or fail over' : ''}`),
+    ...offline.map(
+      ({ nodeId, isReplicaAvailable }) => `${nodeId} to return${isReplicaAvailable ? ' or fail over' : ''}`,
+    ),
   ]
 }
 
@@ -89,7 +91,8 @@ function replicaGaps({ members }: ClusterStatusView): string[] {
   if (members.length === 1) return []
   return members
     .filter(
-      ({ copy }) => copy && (copy.replicas ?? [copy]).some(({ behindSinceMs }) => behindSinceMs !== null),
+      ({ replica }) =>
+        replica && (replica.replicas ?? [replica]).some(({ behindSinceMs }) => behindSinceMs !== null),
     )
     .map(({ nodeId }) => `the replica of ${nodeId} to be in sync`)
 }

@@ -75,9 +75,12 @@ async function fetchStableCluster(client: AdminClient): Promise<ClusterStatusVie
   const cluster = { ...status, members: status.members.filter(({ isPending }) => isPending !== true) }
   const obstacles = [
     ...cluster.members
-      .filter(({ state, standIn }) => state !== 'ready' || standIn !== undefined)
-      .map(({ nodeId, state, standIn }) => `${nodeId} is ${standIn === undefined ? state : 'failing over'}`),
-    ...(cluster.gone ?? []).map(({ nodeId }) => `${nodeId} is down`),
+      .filter(({ state, promotedReplica }) => state !== 'ready' || promotedReplica !== undefined)
+      .map(
+        ({ nodeId, state, promotedReplica }) =>
+          `${nodeId} is ${promotedReplica === undefined ? state : 'failing over'}`,
+      ),
+    ...(cluster.offline ?? []).map(({ nodeId }) => `${nodeId} is down`),
   ]
   if (obstacles.length === 0) return cluster
   throw backupFailed(

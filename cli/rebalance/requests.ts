@@ -21,9 +21,9 @@ export async function requestStep(client: AdminClient, { from, ...body }: Transf
 
 async function surveyNode(
   client: AdminClient,
-  { nodeId, state, standIn }: NodesView['nodes'][number],
+  { nodeId, state, promotedReplica }: NodesView['nodes'][number],
 ): Promise<NodeLoad | SkippedNode> {
-  if (standIn !== undefined) return { nodeId, reason: 'promoted-replica' }
+  if (promotedReplica !== undefined) return { nodeId, reason: 'promoted-replica' }
   if (state !== 'ready') return { nodeId, reason: state }
   const loadOf = (member: string) => client.viaProxy(member).call(rebalanceOps.load)
   try {

@@ -11,9 +11,9 @@ export function renderDrainProgress(status: DrainStatusView): string {
 }
 
 export function renderDrain(status: DrainStatusView): string {
-  const { nodeId, state, offersRefused, messagesForGone, silent } = status
-  if (state === 'idle' && silent !== undefined)
-    return `${silent.join(', ')} did not respond and may still be draining; run the command again`
+  const { nodeId, state, offersRefused, messagesForGone, unresponsive } = status
+  if (state === 'idle' && unresponsive !== undefined)
+    return `${unresponsive.join(', ')} did not respond and may still be draining; run the command again`
   if (state === 'idle') return `${nodeId} is not draining: it accepts clients`
   const done =
     movedText(status) +

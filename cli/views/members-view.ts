@@ -44,20 +44,20 @@ export function renderNodes(
 export function replicationColumns(members: readonly Member[], nowMs: number): Columns<Member> {
   return {
     ZONE: members.some(({ zone }) => zone !== undefined) && (({ zone }) => zone ?? '-'),
-    REPLICA: members.some(({ copy }) => copy !== undefined) && (member => replicaText(member, nowMs)),
+    REPLICA: members.some(({ replica }) => replica !== undefined) && (member => replicaText(member, nowMs)),
   }
 }
 
 /** Returns a member's state for display. A promoted replica has the state `draining`, but is shown as a failover. */
-function stateText({ state, standIn }: Member): string {
-  return standIn === undefined ? state : 'failover'
+function stateText({ state, promotedReplica }: Member): string {
+  return promotedReplica === undefined ? state : 'failover'
 }
 
-function replicaText({ copy }: Member, nowMs: number): string {
-  if (copy === undefined) return '-'
-  const replicas = copy.replicas ?? [copy]
+function replicaText({ replica }: Member, nowMs: number): string {
+  if (replica === undefined) return '-'
+  const replicas = replica.replicas ?? [replica]
   if (replicas.every(({ behindSinceMs }) => behindSinceMs === null))
-    return copy.hosts?.join(',') ?? copy.at ?? '-'
+    return replica.hosts?.join(',') ?? replica.at ?? '-'
   return replicas
     .map(({ at, behindSinceMs }) => {
       if (at === null) return 'none'

@@ -58,10 +58,10 @@ function isExceeded({ estimate, limit }: Figure): boolean {
   return limit !== null && estimate > limit
 }
 
-function gapLines({ down, silent, outdated, inUseBytes }: ModeEstimateView): string[] {
+function gapLines({ down, unresponsive, outdated, inUseBytes }: ModeEstimateView): string[] {
   return [
     ...down.map(nodeId => `${nodeId} is down`),
-    ...silent.map(nodeId => `${nodeId} did not respond`),
+    ...unresponsive.map(nodeId => `${nodeId} did not respond`),
     ...outdated.map(nodeId => `${nodeId} runs an older version`),
     ...(inUseBytes === null ? ['etcd reveals its size only to the role root'] : []),
   ].map(gap => `the estimate is incomplete: ${gap}`)

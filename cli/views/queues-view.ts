@@ -6,12 +6,12 @@ import { indentedTable, itemTable, printableName } from './table.ts'
 
 const BACKLOG = 'backlog of a connector'
 
-export function renderQueues({ queues, silent }: QueuesView): string {
+export function renderQueues({ queues, unresponsive }: QueuesView): string {
   if (queues.length === 0) return 'no queues; create one with grapevine queues create NAME'
   const lines = itemTable(queues, {
     QUEUE: ({ name }) => name,
     MESSAGES: ({ status }) => status?.messages ?? '?',
-    'IN FLIGHT': ({ status }) => status?.underWay ?? '',
+    'IN FLIGHT': ({ status }) => status?.inflight ?? '',
     'TO RETRY': ({ status }) => status?.again ?? '',
     CONSUMERS: ({ status }) => status?.consumers.length ?? '',
     DONE: ({ status }) => status?.done ?? '',
@@ -20,7 +20,9 @@ export function renderQueues({ queues, silent }: QueuesView): string {
     '': ({ isConnector }) => (isConnector === true ? BACKLOG : ''),
   })
   const remark =
-    silent === undefined ? [] : ['', `the counts may be incomplete: ${silent.join(', ')} did not respond`]
+    unresponsive === undefined
+      ? []
+      : ['', `the counts may be incomplete: ${unresponsive.join(', ')} did not respond`]
   return [...lines, ...remark].join('\n')
 }
 
@@ -42,9 +44,9 @@ type Partitions = NonNullable<QueueView['status']>['partitions']
 function partitionLines(count: number, known: Partitions): string[][] {
   const lines = known
     .toSorted((a, b) => (a.partition ?? '').localeCompare(b.partition ?? '', 'en', { numeric: true }))
-    .map(({ partition, nodeId, messages, underWay }) => [
+    .map(({ partition, nodeId, messages, inflight }) => [
       `partition ${partition}`,
-      `${counted(messages, 'message')}, ${underWay} in flight, on ${nodeId}`,
+      `${counted(messages, 'message')}, ${inflight} in flight, on ${nodeId}`,
     ])
   const missing = count - known.length
   return missing > 0 ? [...lines, ['partitions', `${missing} more on unreachable nodes`]] : lines
@@ -56,14 +58,18 @@ function pauseText({ reason, nodeIds }: QueuePause): string {
 }
 
 export function renderQueue(queue: QueueView): string {
-  const { name, filters, maxBytes, maxAgeMs, inflightMax, answerMs, attemptsMax, deadLetters, status } = queue
+  const { name, filters, maxBytes, maxAgeMs, inflightMax, ackTimeoutMs, attemptsMax, deadLetters, status } =
+    queue
   const { ordered, ackTopics, partitions, deliveriesMax } = queue
   const deliveries =
     deliveriesMax === undefined ? '' : ` or ${counted(deliveriesMax, 'delivery', 'deliveries')}`
   const lines = [
     ['topics', [...filters.map(printableName), `$queue/${name}/#`].join(', ')],
     ['limit', `${maxBytes} bytes${maxAgeMs === undefined ? '' : `, ${maxAgeMs} ms old`}`],
-    ['per consumer', `${counted(inflightMax, 'message')} in flight, acknowledgement timeout ${answerMs} ms`],
+    [
+      'per consumer',
+      `${counted(inflightMax, 'message')} in flight, acknowledgement timeout ${ackTimeoutMs} ms`,
+    ],
     [
       'dead letters',
       deadLetters === undefined
@@ -77,13 +83,13 @@ export function renderQueue(queue: QueueView): string {
   else {
     if (partitions > 1 || status.partitions.length > 1)
       lines.push(...partitionLines(partitions, status.partitions))
-    const { nodeId, messages, bytes, underWay, again, parked, done, refused, dropped } = status
+    const { nodeId, messages, bytes, inflight, again, parked, done, refused, dropped } = status
     lines.push(['node', nodeId])
     if (status.paused !== undefined) lines.push(['paused', pauseText(status.paused)])
     if (status.oldestMs !== null) lines.push(['oldest', `${Math.round(status.oldestMs / 1000)} s`])
     lines.push([
       'messages',
-      `${messages} (${bytes} bytes), ${underWay} in flight, ${again} to retry, ${parked} parked`,
+      `${messages} (${bytes} bytes), ${inflight} in flight, ${again} to retry, ${parked} parked`,
     ])
     lines.push([
       'totals',
@@ -92,7 +98,7 @@ export function renderQueue(queue: QueueView): string {
     for (const consumer of status.consumers)
       lines.push([
         'consumer',
-        `${printableName(consumer.clientId)} on ${consumer.nodeId}: ${consumer.underWay} in flight${consumer.isSilent ? ', unresponsive' : ''}${consumer.isReader ? ', read-only' : ''}`,
+        `${printableName(consumer.clientId)} on ${consumer.nodeId}: ${consumer.inflight} in flight${consumer.isSilent ? ', unresponsive' : ''}${consumer.isReader ? ', read-only' : ''}`,
       ])
   }
   return [

@@ -22,9 +22,9 @@ export function renderRules(view: RulesView): string {
   return [...lines, '', renderRevision(view)].join('\n')
 }
 
-export function renderRevision({ revision, rules, pending, silent, warnings = [] }: RulesView): string {
+export function renderRevision({ revision, rules, pending, unresponsive, warnings = [] }: RulesView): string {
   const causeOf = (member: string): string =>
-    silent.includes(member) ? 'did not respond' : 'still applies an earlier revision'
+    unresponsive.includes(member) ? 'did not respond' : 'still applies an earlier revision'
   return [
     `revision ${revision}, ${counted(rules.length, 'rule')}`,
     ...pending.map(member => `pending: ${member} ${causeOf(member)}`),

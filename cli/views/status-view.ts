@@ -22,7 +22,7 @@ export function renderStatus(
   }: NodeStatusView & { mode?: ModeStatusView; warnings?: readonly HealthWarning[] },
   nowMs: number,
 ): string {
-  const { local, members, silent } = cluster
+  const { local, members, unresponsive } = cluster
   const events = cluster.events
     .slice(-EVENTS_SHOWN)
     .map(event => [clock(event.atMs), event.event, event.nodeId, event.detail])
@@ -44,7 +44,9 @@ export function renderStatus(
     '',
     `${cluster.nodeId}: ${counted(local.connections, 'client')} connected, ${counted(local.sessions, 'session')} with ${counted(local.queued, 'message')}, ` +
       `${counted(local.subscriptions, 'subscription')}, ${counted(local.filters, 'filter')}`,
-    ...(silent === undefined ? [] : [`these counts are incomplete: ${silent.join(', ')} did not respond`]),
+    ...(unresponsive === undefined
+      ? []
+      : [`these counts are incomplete: ${unresponsive.join(', ')} did not respond`]),
     ...tlsListeners.map(({ url, engine, fallbackReason }) =>
       printable(
         `${url}: TLS engine ${engine}${fallbackReason === undefined ? '' : `, because ${fallbackReason}`}`,

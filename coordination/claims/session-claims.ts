@@ -116,7 +116,7 @@ export class SessionClaims {
       previousWills: new PreviousWills({ ...context, batcher }, this.#policy),
       isArriving: node => {
         const member = unlinked(node)
-        return member?.standIn !== undefined || member?.state === 'joining'
+        return member?.promotedReplica !== undefined || member?.state === 'joining'
       },
       awaitLink: (node, withinMs) => unlinked(node) && this.#linkWaits.of(node, withinMs),
       isHeld: clientId => this.#held.isUnclaimed(clientId),

@@ -73,8 +73,8 @@ export class LeaderDepartures {
     const sinceMs = death?.sinceMs ?? timeline.pastAt(node.endedAtMs ?? clock.wallNow())
     if (sinceMs + memberHorizonMs > census.startedAtMs) return false
 
-    const { replicas, compare } = await this.#read(term, node)
-    const awaitsFailover = replicas?.standIn !== undefined || (replicas?.copies.length ?? 0) > 0
+    const { replicas: record, compare } = await this.#read(term, node)
+    const awaitsFailover = record?.promotedReplica !== undefined || (record?.replicas.length ?? 0) > 0
     if (awaitsFailover && !node.isRetired) return false
     const mayOwnSessions = census.sessionsOfNode.has(nodeId) || liveness.mayOwnUnknownSessions(nodeId)
     const isRetired = node.isRetired || (!mayOwnSessions && clock.now() >= this.#mayForgetAtMs)
@@ -117,11 +117,11 @@ export class LeaderDepartures {
   async archive(term: LeaderTerm, node: KnownNode): Promise<boolean> {
     const { keys, liveness } = this.#context
     if (!liveness.doAllMembersSupport('memberHorizon')) return false
-    const { replicas, compare } = await this.#read(term, node)
+    const { replicas: record, compare } = await this.#read(term, node)
     // A process of release 0.6.0 does not read that record. Unless it was drained, it may return and need its keys.
-    const mayReturn = node.isForgotten || replicas?.standIn !== undefined
+    const mayReturn = node.isForgotten || record?.promotedReplica !== undefined
     if (mayReturn && !supports(node, 'memberHorizon')) return false
-    return (await term.write(compare, archiveWrites(keys, node.nodeId, node, replicas))) !== undefined
+    return (await term.write(compare, archiveWrites(keys, node.nodeId, node, record))) !== undefined
   }
 
   /** No leader sees a pending member leave, or a node that stops together with the whole cluster. A recent incarnation may still register. */

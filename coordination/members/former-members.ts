@@ -6,19 +6,24 @@
  * it first, and is then fenced, or finds its disk stale, as if they had never been removed.
  */
 import type { Incarnation, NodeId } from '../../core/ids.ts'
+import { partialFormat, type JsonFormat } from '../../core/json-format.ts'
 import type { CoordinationEntry, CoordinationOperation } from '../../core/ports/coordination-store.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 import { encodeIncarnation, type IncarnationRecord } from '../records/incarnation-record.ts'
 import { encodeRecord, parseRecord } from '../records/json-record.ts'
 import type { CoordinationKeys } from '../records/keys.ts'
-import { encodeReplicaRecord, type ReplicaRecord } from '../records/replica-record.ts'
+import { encodeReplicaRecord, replicaRecordFormat, type ReplicaRecord } from '../records/replica-record.ts'
 import { entryOf, isAbsent, newNonce, readOnly, resultOf } from '../store/store-calls.ts'
 
 interface FormerMember extends Pick<IncarnationRecord, 'isForgotten' | 'protocolLevel'> {
   /** The node's last incarnation. It has ended, like all earlier ones. */
   readonly incarnation: Incarnation
-  readonly replicas?: Pick<ReplicaRecord, 'epoch' | 'generation' | 'disks' | 'standIn'> | undefined
+  readonly replicas?: Pick<ReplicaRecord, 'epoch' | 'generation' | 'disks' | 'promotedReplica'> | undefined
 }
+
+const format = partialFormat<FormerMember>({
+  replicas: ['replicas', replicaRecordFormat as JsonFormat<NonNullable<FormerMember['replicas']>>],
+})
 
 type StoreContext = Pick<CoordinationContext, 'store' | 'keys'>
 
@@ -33,9 +38,9 @@ export function archiveWrites(
     epoch: record.epoch,
     generation: record.generation,
     disks: record.disks,
-    standIn: record.standIn,
+    promotedReplica: record.promotedReplica,
   }
-  const value = encodeRecord({ incarnation, isForgotten, protocolLevel, replicas })
+  const value = encodeRecord(format.toJson({ incarnation, isForgotten, protocolLevel, replicas }))
   const replaced = [
     keys.incarnation(nodeId),
     keys.replicaRecord(nodeId),
@@ -72,7 +77,7 @@ export async function restoreFormerMember(
   const key = keys.incarnation(nodeId)
   const success: CoordinationOperation[] = [{ type: 'put', key, value: encodeIncarnation(mark) }]
   if (replicas !== undefined) {
-    const value = encodeReplicaRecord({ nonce, ...replicas, copies: [] })
+    const value = encodeReplicaRecord({ nonce, ...replicas, replicas: [] })
     success.push({ type: 'put', key: keys.replicaRecord(nodeId), value })
   }
   resultOf(await store.transact({ compare: [isAbsent(key)], success, failure: [] }))
@@ -80,5 +85,7 @@ export async function restoreFormerMember(
 
 function decodeFormerMember({ value }: CoordinationEntry): FormerMember | undefined {
   const fields = parseRecord(value)
-  return Number.isSafeInteger(fields?.['incarnation']) ? (fields as unknown as FormerMember) : undefined
+  return fields !== undefined && Number.isSafeInteger(fields['incarnation'])
+    ? format.fromJson(fields)
+    : undefined
 }

@@ -239,7 +239,7 @@ export class KnownNodes {
     if (record === undefined) return { compare, operations: [] }
     const epoch = Math.max(record.epoch, this.#context.epoch())
     const generation = record.generation + 1
-    const next = { nonce: newNonce(random), epoch, generation, disks: [], copies: [] }
+    const next = { nonce: newNonce(random), epoch, generation, disks: [], replicas: [] }
     return { compare, operations: [{ type: 'put', key, value: encodeReplicaRecord(next) }] }
   }
 

@@ -310,7 +310,7 @@ export class Registration {
     const key = keys.incarnation(nodeId)
     const before = (await store.get(key)).entry ?? (await this.#restoreKey())
     const previous = before && decodeIncarnation(before, epoch)
-    const isPromoted = this.#description?.standIn !== undefined
+    const isPromoted = this.#description?.promotedReplica !== undefined
     this.#protocolLevel = (isPromoted ? previous : this.#description)?.protocolLevel
     const isSameDir = previous !== undefined && usedSameDirectory(this.#context, previous)
     const sameDirSince = isSameDir ? previous.sameDirSince : undefined
@@ -358,13 +358,13 @@ export class Registration {
   async #taken(hasEnded: boolean): Promise<GrapevineError> {
     const { store, keys, nodeId } = this.#context
     const { entry } = await store.get(keys.replicaRecord(nodeId))
-    const standIn = entry && decodeReplicaRecord(entry)?.standIn
-    if (standIn === undefined && !hasEnded) return nodeIdTaken(nodeId)
+    const promotedReplica = entry && decodeReplicaRecord(entry)?.promotedReplica
+    if (promotedReplica === undefined && !hasEnded) return nodeIdTaken(nodeId)
     return new GrapevineError(
       'NODE_ID_TAKEN',
-      standIn === undefined
+      promotedReplica === undefined
         ? `${nodeId} was paused or unreachable for longer than coordination.memberHorizonMs and cannot resume; restart it`
-        : `${nodeId} failed over to its replica on ${standIn} because it was paused or unreachable for too long; restart it: no acknowledged data is lost`,
+        : `${nodeId} failed over to its replica on ${promotedReplica} because it was paused or unreachable for too long; restart it: no acknowledged data is lost`,
     )
   }
 

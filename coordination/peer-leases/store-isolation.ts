@@ -40,7 +40,7 @@ export class StoreIsolation {
   /** A machine counts if all its workers reach the store. A promoted replica is not a machine. */
   #isMachineIsolated(isOnPeerLeases: boolean): boolean {
     const { nodeId, peerLeases } = this.#context
-    const members = this.#context.members().filter(({ standIn }) => standIn === undefined)
+    const members = this.#context.members().filter(({ promotedReplica }) => promotedReplica === undefined)
     // Only a node on peer leases gets current reports from its witnesses. Any other sees whose key has expired.
     const cutOff = members.filter(member =>
       isOnPeerLeases

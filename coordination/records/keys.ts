@@ -34,7 +34,7 @@ export function coordinationKeys(cluster: string) {
     /** Prefix of the nodes of a cluster backup that are still to restore; see `pending-restores.ts`. */
     restoring: `${root}restoring/`,
     /** Prefix of the replica records, one per node. */
-    copies: `${root}copies/`,
+    replicaRecords: `${root}copies/`,
     /** Prefixes of the leased keys of `position-query.ts`. A replica's name follows. */
     positionQueries: `${root}position-queries/`,
     positionReports: `${root}position-reports/`,
@@ -75,7 +75,7 @@ export function coordinationKeys(cluster: string) {
       return isNodeId(nodeId) ? nodeId : undefined
     },
 
-    replicaRecord: (nodeId: NodeId): string => keys.copies + nodeId,
+    replicaRecord: (nodeId: NodeId): string => keys.replicaRecords + nodeId,
 
     /** Key of a position that all listed replicas of the node have reached. A replica that is behind it has lost writes. */
     checkpoint: (nodeId: NodeId): string => `${root}checkpoints/${nodeId}`,

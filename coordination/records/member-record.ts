@@ -1,4 +1,5 @@
 import { isNodeId, isNodeIdValue, type Incarnation, type NodeId } from '../../core/ids.ts'
+import { partialFormat } from '../../core/json-format.ts'
 import { isInteger, isNumber, isObject, isString, listOf, objectOf } from '../../core/json-value.ts'
 import { oneOf, optional, requiredFields, validFields } from '../../core/json-value.ts'
 import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
@@ -43,17 +44,24 @@ const optionalShape = {
   machine: isNodeIdValue,
   isDedicated: isTrue,
   zone: isNodeIdValue,
-  wantsThreeCopies: isTrue,
-  copy: objectOf({ ...syncShape, replicas: optional(listOf(objectOf(syncShape))) }),
-  standIn: isNodeIdValue,
+  hasReplicationFactorThree: isTrue,
+  replica: objectOf({ ...syncShape, replicas: optional(listOf(objectOf(syncShape))) }),
+  promotedReplica: isNodeIdValue,
   protocolLevel: isNumber,
   routedResizeNumber: isNumber,
   retainedRole: oneOf('leaving', 'reader', 'loading'),
 }
 
+const format = partialFormat<MemberDescription>({
+  hasReplicationFactorThree: 'wantsThreeCopies',
+  replica: 'copy',
+  promotedReplica: 'standIn',
+  routedResizeNumber: 'routedGrowth',
+})
+
 /** Encodes a member key's value as JSON, so that it is readable with `etcdctl get`. */
-export function encodeMember({ routedResizeNumber, ...description }: MemberDescription): Uint8Array {
-  return encodeRecord({ ...description, routedGrowth: routedResizeNumber })
+export function encodeMember(description: MemberDescription): Uint8Array {
+  return encodeRecord(format.toJson(description))
 }
 
 /** Returns undefined if the value is malformed. Unknown fields are ignored. */
@@ -62,11 +70,10 @@ export function decodeMember(
   incarnation: Incarnation,
   value: Uint8Array,
 ): Member | undefined {
-  const fields = parseRecord(value)
+  const fields = { ...format.fromJson(parseRecord(value) ?? {}) }
   const required = requiredFields(fields, requiredShape)
   if (required === undefined || !isNodeId(nodeId)) return undefined
-  const renamed = { ...fields, routedResizeNumber: fields?.['routedGrowth'] }
-  return { nodeId, incarnation, ...required, ...validFields(renamed, optionalShape) }
+  return { nodeId, incarnation, ...required, ...validFields(fields, optionalShape) }
 }
 
 /** Returns the entries of the members that are not pending. */

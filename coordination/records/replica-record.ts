@@ -1,4 +1,5 @@
 import { isNodeIdValue, type Incarnation, type NodeId } from '../../core/ids.ts'
+import { partialFormat } from '../../core/json-format.ts'
 import { isInteger, isNumber, isString, listOf, objectOf } from '../../core/json-value.ts'
 import { requiredFields, validFields } from '../../core/json-value.ts'
 import type { NamedReplica } from '../../core/ports/replication/in-sync-record.ts'
@@ -17,11 +18,11 @@ export interface ReplicaRecord {
   /** Data directories used in this generation, newest last. After generation 1, any other disk is stale unless `predatesDiskMark`. */
   readonly disks: readonly string[]
   /** After a failover: the node that hosts the promoted replica. */
-  readonly standIn?: NodeId | undefined
-  /** The incarnation of `standIn` that promoted the replica. Written only by a promotion that leaves another replica in `copies`. */
+  readonly promotedReplica?: NodeId | undefined
+  /** The incarnation of `promotedReplica` that promoted the replica. Written only by a promotion that leaves another replica in `replicas`. */
   readonly promotedBy?: Incarnation
   /** In-sync replicas: each has everything that was acknowledged. */
-  readonly copies: readonly NamedReplica[]
+  readonly replicas: readonly NamedReplica[]
   /** While the node's incarnation key is at this revision, the node requests immediate failover. */
   readonly leftAt?: number
 }
@@ -31,16 +32,22 @@ const requiredShape = {
   epoch: isInteger,
   generation: isInteger,
   disks: listOf(isString),
-  copies: listOf(objectOf({ nodeId: isNodeIdValue, name: isString })),
+  replicas: listOf(objectOf({ nodeId: isNodeIdValue, name: isString })),
 }
-const optionalShape = { standIn: isString, promotedBy: isNumber, leftAt: isNumber }
+const optionalShape = { promotedReplica: isString, promotedBy: isNumber, leftAt: isNumber }
+
+/** Also fits the part of a record that a former member's record keeps. */
+export const replicaRecordFormat = partialFormat<Partial<ReplicaRecord>>({
+  promotedReplica: 'standIn',
+  replicas: 'copies',
+})
 
 export function encodeReplicaRecord(record: ReplicaRecord): Uint8Array {
-  return encodeRecord(record)
+  return encodeRecord(replicaRecordFormat.toJson(record))
 }
 
 export function decodeReplicaRecord({ value }: Pick<CoordinationEntry, 'value'>): ReplicaRecord | undefined {
-  const fields = parseRecord(value)
+  const fields = replicaRecordFormat.fromJson(parseRecord(value) ?? {})
   const required = requiredFields(fields, requiredShape)
   return required && { ...required, ...validFields(fields, optionalShape) }
 }

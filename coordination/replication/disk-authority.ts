@@ -71,19 +71,19 @@ export class DiskAuthority {
     if (disk === undefined) return { compare, operations: [] }
     if (isKnown) {
       if (record === undefined || !(await this.#isOutdated(record))) return { compare, operations: [] }
-      return replaceWith({ ...record, copies: [] })
+      return replaceWith({ ...record, replicas: [] })
     }
     const diskMark = await this.#newerDiskMark(record)
     if (diskMark !== undefined)
-      return replaceWith({ epoch, generation: diskMark.generation + 1, disks: [disk], copies: [] })
+      return replaceWith({ epoch, generation: diskMark.generation + 1, disks: [disk], replicas: [] })
     // A failover happened after `isDiskStale` was called.
-    if (this.#isElsewhere(record) && !this.#isCleared) throw elsewhere(nodeId, record?.standIn)
-    const { generation = 1, disks = [], standIn, copies = [] } = record ?? {}
-    const [other = standIn] = copies.map(replica => replica.nodeId)
+    if (this.#isElsewhere(record) && !this.#isCleared) throw elsewhere(nodeId, record?.promotedReplica)
+    const { generation = 1, disks = [], promotedReplica, replicas = [] } = record ?? {}
+    const [other = promotedReplica] = replicas.map(replica => replica.nodeId)
     if (other === undefined)
-      return replaceWith({ epoch, generation, disks: withDisk(disks, disk), copies: [] })
+      return replaceWith({ epoch, generation, disks: withDisk(disks, disk), replicas: [] })
     if ((await this.#lastIncarnation())?.isRetired !== true) throw elsewhere(nodeId, other)
-    return replaceWith({ epoch, generation: generation + 1, disks: [disk], copies: [] })
+    return replaceWith({ epoch, generation: generation + 1, disks: [disk], replicas: [] })
   }
 
   /**
@@ -107,8 +107,8 @@ export class DiskAuthority {
   }
 
   /** True if replicas are listed but stale, because the last incarnation ran a release without replication. */
-  async #isOutdated({ copies }: ReplicaRecord): Promise<boolean> {
-    return copies.length > 0 && (await this.#lastIncarnation())?.mindsCopies === false
+  async #isOutdated({ replicas }: ReplicaRecord): Promise<boolean> {
+    return replicas.length > 0 && (await this.#lastIncarnation())?.mindsCopies === false
   }
 
   async #lastIncarnation(): Promise<StoredIncarnation | undefined> {

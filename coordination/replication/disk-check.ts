@@ -132,10 +132,10 @@ async function readRecords({ store, keys, nodeId }: DiskCheckContext, disk: stri
     store.get(keys.epoch),
   ])
   const record = entry && decodeReplicaRecord(entry)
-  const { disks = [], copies = [], standIn } = record ?? {}
+  const { disks = [], replicas = [], promotedReplica } = record ?? {}
   return {
     last: incarnation && decodeIncarnation(incarnation, 1),
-    replicas: disks.at(-1) === disk && record?.epoch === decodeEpoch(epoch) ? copies : [],
-    isSuperseded: !disks.includes(disk) && (standIn !== undefined || copies.length > 0),
+    replicas: disks.at(-1) === disk && record?.epoch === decodeEpoch(epoch) ? replicas : [],
+    isSuperseded: !disks.includes(disk) && (promotedReplica !== undefined || replicas.length > 0),
   }
 }

@@ -50,7 +50,7 @@ export async function askReplicaHost(
   if (entry === undefined || last === undefined || record?.disks.at(-1) !== disk) return undefined
   // The replica of a retired node is never promoted. The node may have drained just before its machine went down.
   if (decodeIncarnation(last, 1)?.isRetired === true) return undefined
-  const replicaHost = record.copies[0]?.nodeId
+  const replicaHost = record.replicas[0]?.nodeId
   if (replicaHost === undefined) return undefined
   if (record.leftAt === last.modRevision) return { replicaHost, isRecorded: true }
   const value = encodeReplicaRecord({ ...record, nonce: newNonce(random), leftAt: last.modRevision })

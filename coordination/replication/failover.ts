@@ -138,19 +138,19 @@ export class Failover {
     const isBeginning = last !== undefined && this.#isRestarting(nodeId, last.modRevision)
     if (record.disks.includes(replica.disk)) {
       // This replica was promoted earlier and may have lost writes if this host crashed, so give its own in-sync replica time to take over.
-      const isReplicated = record.epoch === epoch.current && record.copies.length > 0
+      const isReplicated = record.epoch === epoch.current && record.replicas.length > 0
       const hasRestarted = record.promotedBy !== this.#context.ownIncarnation()
       return latest?.isRetired !== true && (!isReplicated || !hasRestarted || silentMs >= 2 * returnGraceMs)
     }
     const awayMs = last !== undefined && record.leftAt === last.modRevision ? Infinity : silentMs
     // Match by replica name only: the host's node id may have changed.
-    const isNamed = record.copies.some(({ name }) => name === replica.name)
+    const isNamed = record.replicas.some(({ name }) => name === replica.name)
     if (!isNamed || record.epoch !== epoch.current || awayMs < failoverAfterMs || isBeginning) return false
     if (last === undefined || latest === undefined || latest.isRetired || !latest.mindsCopies) return false
     if (latest.hasMoved && awayMs < MIGRATED_RETURN_GRACE_MS && !this.#context.isReplaced(nodeId))
       return false
     if (awayMs !== Infinity && postponesFailover(notice)) return false
-    const mayHaveBetterCopy = awayMs !== Infinity || record.copies.length > 1
+    const mayHaveBetterCopy = awayMs !== Infinity || record.replicas.length > 1
     if (this.#isOutdated(replica, checkpoint) && mayHaveBetterCopy && silentMs < OUTDATED_REPLICA_GRACE_MS)
       return false
     if (record.promotedBy !== undefined && (await this.#isPromoterRegistered(record))) return false
@@ -160,7 +160,7 @@ export class Failover {
     const { entry: relied } = await store.get(keys.relies(nodeId, latest.incarnation))
     if (awayMs < returnGraceMs && (relied === undefined || (await isOwnerRunning))) return false
     if (!this.#context.mayTakeFrom(nodeId, latest.incarnation)) return false
-    if (record.copies.length > 1 && (await this.#defersToOther(replica))) return false
+    if (record.replicas.length > 1 && (await this.#defersToOther(replica))) return false
     return this.#write(replica, { entry, record }, { entry: last, latest }, notice?.modRevision ?? 0)
   }
 
@@ -189,7 +189,7 @@ export class Failover {
   }
 
   /** A promoted replica is silent and unregistered while it loads. Its host's registration shows that the failover is still in progress. */
-  async #isPromoterRegistered({ standIn: host, promotedBy }: ReplicaRecord): Promise<boolean> {
+  async #isPromoterRegistered({ promotedReplica: host, promotedBy }: ReplicaRecord): Promise<boolean> {
     if (host === undefined || promotedBy === undefined) return false
     const { store, keys } = this.#context
     return (await store.get(keys.member(host, promotedBy))).entry !== undefined
@@ -212,15 +212,15 @@ export class Failover {
   ): Promise<boolean> {
     const { store, random, keys, epoch, logger, nodeId: host } = this.#context
     const nonce = newNonce(random)
-    const remaining = record.copies.filter(replica => replica.name !== name)
+    const remaining = record.replicas.filter(replica => replica.name !== name)
     const next = {
       nonce,
       epoch: epoch.current,
       generation: record.generation + 1,
       disks: [disk],
-      standIn: host,
+      promotedReplica: host,
       ...(remaining.length > 0 && { promotedBy: this.#context.ownIncarnation() }),
-      copies: remaining,
+      replicas: remaining,
     }
     // Treat the failed disk's incarnations as having run on the replica's disk: they are fenced, and their sessions are here.
     const { sameDirSince, incarnation, overUpTo, protocolLevel } = last.latest

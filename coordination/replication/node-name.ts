@@ -69,9 +69,9 @@ export async function findAvailableName(
 ): Promise<AvailableName> {
   const { store, keys } = context
   await restoreFormerMember(context, lastName)
-  const { entries } = await store.range(keys.copies)
+  const { entries } = await store.range(keys.replicaRecords)
   const records = new Map(
-    entries.map(entry => [entry.key.slice(keys.copies.length), decodeReplicaRecord(entry)] as const),
+    entries.map(entry => [entry.key.slice(keys.replicaRecords.length), decodeReplicaRecord(entry)] as const),
   )
   // A restored store may list this disk under an earlier id too, or may not know the suffixed id at all.
   const last = records.get(lastName)
@@ -87,8 +87,8 @@ export async function findAvailableName(
     const name = number === 1 ? nodeId : `${nodeId}.${number}`
     // The id is too long for a suffix. Joining under the configured id fails with NODE_ID_TAKEN until its failover has ended.
     if (!isNodeId(name)) return { name: nodeId, isOnDisk: false }
-    const { standIn, copies = [] } = records.get(name) ?? {}
-    if (standIn === undefined && copies.length === 0) return { name, isOnDisk: false }
+    const { promotedReplica, replicas = [] } = records.get(name) ?? {}
+    if (promotedReplica === undefined && replicas.length === 0) return { name, isOnDisk: false }
     const { entry } = await store.get(keys.incarnation(name))
     if (entry !== undefined && decodeIncarnation(entry, 1)?.isRetired === true)
       return { name, isOnDisk: false }
@@ -100,7 +100,7 @@ async function isAlive({ store, keys }: NodeNameContext, nodeId: NodeId): Promis
   const { entries } = await store.range(keys.membersOf(nodeId))
   return entries.some(({ value }) => {
     const member = decodeMember(nodeId, 1, value)
-    return member !== undefined && member.standIn === undefined
+    return member !== undefined && member.promotedReplica === undefined
   })
 }
 

@@ -58,7 +58,7 @@ async function readReport(
   }
   const [registered] = (await store.range(keys.membersOf(host))).entries
   const member = registered && decodeMember(host, 1, registered.value)
-  if (member === undefined || member.standIn !== undefined) return 'down'
+  if (member === undefined || member.promotedReplica !== undefined) return 'down'
   return isSupportedRelease(member) ? 'silent' : 'down'
 }
 

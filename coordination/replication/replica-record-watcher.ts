@@ -27,9 +27,9 @@ export class ReplicaRecordWatcher {
   /** Resolves once the records are loaded. */
   start(): Promise<void> {
     const { store, keys } = this.#context
-    const nameOf = (key: string): NodeId => key.slice(keys.copies.length)
+    const nameOf = (key: string): NodeId => key.slice(keys.replicaRecords.length)
     return new Promise(resolve => {
-      this.#watch = store.watch(keys.copies, {
+      this.#watch = store.watch(keys.replicaRecords, {
         onReset: entries => {
           this.#records = new Map(entries.map(entry => [nameOf(entry.key), decodeReplicaRecord(entry)]))
           this.#noteOwn()
@@ -50,12 +50,12 @@ export class ReplicaRecordWatcher {
   /** Returns the hosts of that node's replicas that are eligible for failover. */
   inSyncHostsOf(nodeId: NodeId): readonly NodeId[] {
     const record = this.#records.get(nodeId)
-    return record?.epoch === this.#context.epoch.current ? record.copies.map(replica => replica.nodeId) : []
+    return record?.epoch === this.#context.epoch.current ? record.replicas.map(replica => replica.nodeId) : []
   }
 
   /** Returns the host on which that node's replica was promoted, if any, then `inSyncHostsOf`. The failover may already be complete. */
   replicaHostsOf(nodeId: NodeId): readonly NodeId[] {
-    const promotedOn = this.#records.get(nodeId)?.standIn
+    const promotedOn = this.#records.get(nodeId)?.promotedReplica
     return [...(promotedOn === undefined ? [] : [promotedOn]), ...this.inSyncHostsOf(nodeId)]
   }
 
@@ -71,7 +71,7 @@ export class ReplicaRecordWatcher {
 
   /** True from the promotion of that node's replica until a node joins under the same id. */
   isPromoted(nodeId: NodeId): boolean {
-    return this.#records.get(nodeId)?.standIn !== undefined
+    return this.#records.get(nodeId)?.promotedReplica !== undefined
   }
 
   wasFailedOver(nodeId: NodeId): boolean {

@@ -90,7 +90,7 @@ export class ReplicaRecordWriter implements InSyncRecord {
 
   /** Returns the replicas eligible for failover. Those listed in another epoch are not. */
   #eligible(): readonly NamedReplica[] {
-    return this.#record?.epoch === this.#context.epoch.current ? this.#record.copies : []
+    return this.#record?.epoch === this.#context.epoch.current ? this.#record.replicas : []
   }
 
   get #isWritten(): boolean {
@@ -116,16 +116,16 @@ export class ReplicaRecordWriter implements InSyncRecord {
   async #tryWrite(): Promise<boolean> {
     const { store, random, keys, nodeId, promotedOn, epoch, registered } = this.#context
     const key = keys.replicaRecord(nodeId)
-    const copies = this.#wanted
+    const replicas = this.#wanted
     const record = {
       nonce: newNonce(random),
       epoch: epoch.current,
       ...this.#authority(),
-      standIn: promotedOn,
-      copies,
+      promotedReplica: promotedOn,
+      replicas,
     }
     const unsettled = this.#unsettled
-    this.#unsettled = [...unsettled, ...copies]
+    this.#unsettled = [...unsettled, ...replicas]
     const outcome = await store.transact({
       compare: [isAtRevision(key, this.#revision), ...registered()],
       success: [{ type: 'put', key, value: encodeReplicaRecord(record) }],

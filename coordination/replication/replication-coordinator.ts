@@ -52,7 +52,7 @@ export class ReplicationCoordinator {
   async openReplicaRecord(registration: Registration): Promise<ReplicaRecordWriter | undefined> {
     if (this.#disk === undefined) return undefined
     const registered = (): ReturnType<Registration['registered']> => registration.registered()
-    const promotedOn = registration.description?.standIn
+    const promotedOn = registration.description?.promotedReplica
     const record = new ReplicaRecordWriter({ ...this.#context, disk: this.#disk, promotedOn, registered })
     await withRetries(this.#context, READ_TIMEOUT_MS, () => record.start())
     this.#record = record

@@ -87,7 +87,7 @@ export class RestartNotice {
       ])
       const record = entry && decodeReplicaRecord(entry)
       const [disk] = dataDirId.split('.')
-      if (record === undefined || record.disks.at(-1) !== disk || record.copies.length === 0) {
+      if (record === undefined || record.disks.at(-1) !== disk || record.replicas.length === 0) {
         // Delete any earlier notice: there is nothing to postpone, or this is a replacement machine, which waits for the failover.
         if (earlier !== undefined) await store.revokeLease(earlier.leaseId)
         return

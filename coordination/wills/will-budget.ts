@@ -45,7 +45,7 @@ export class WillBudget {
     this.#overShare = new ThrottledLog(clock, (clientId, count) =>
       logger.warn(
         'a tenant has reached its share of the will budget: the leader cannot publish its further wills if this node fails; raise sessions.storedWillBytesMax',
-        { event: 'will.budget-exceeded', clientId, count, keptWillBytesMax: this.#bytesMax },
+        { event: 'will.budget-exceeded', clientId, count, storedWillBytesMax: this.#bytesMax },
       ),
     )
   }
@@ -94,7 +94,7 @@ export class WillBudget {
     if (isOver && !this.#isOver) {
       this.#logger.warn(
         'will budget in the coordination store exceeded: the leader cannot publish further wills if this node fails; raise sessions.storedWillBytesMax',
-        { event: 'will.budget-exceeded', clientId, keptWillBytesMax: this.#bytesMax },
+        { event: 'will.budget-exceeded', clientId, storedWillBytesMax: this.#bytesMax },
       )
     }
     this.#isOver = isOver

@@ -86,12 +86,12 @@ export interface MemberDescription {
   readonly isDedicated?: boolean
   /** Failure domain: machines in one zone may fail together. Absent if not configured. */
   readonly zone?: string
-  /** True if `sessions.replicationFactor` is 3. Unlike `copy`, it is known when the member joins. Absent for releases up to 0.4.0. */
-  readonly wantsThreeCopies?: boolean
+  /** True if `sessions.replicationFactor` is 3. Unlike `replica`, it is known when the member joins. Absent for releases up to 0.4.0. */
+  readonly hasReplicationFactorThree?: boolean
   /** The state of the member's replica, up to a few seconds old; absent before the first report, or if replication is off for the node. */
-  readonly copy?: MemberReplica
+  readonly replica?: MemberReplica
   /** Set on a promoted replica: the member that hosts it in place of the failed node. */
-  readonly standIn?: NodeId
+  readonly promotedReplica?: NodeId
   /** `PROTOCOL_LEVEL` of the member's release; absent for releases up to 0.3.0. */
   readonly protocolLevel?: number
   /** The latest queue resize (`QueueDeclaration.resizeNumber`) whose new partitions the member is ready to route to; absent for release 0.1.0. */
@@ -101,8 +101,8 @@ export interface MemberDescription {
 }
 
 /** True if the member reports `host` as the current or intended host of one of its replicas. */
-export function isReplicatedTo({ copy }: Pick<Member, 'copy'>, host: NodeId): boolean {
-  return copy !== undefined && (copy.replicas ?? [copy]).some(({ at }) => at === host)
+export function isReplicatedTo({ replica }: Pick<Member, 'replica'>, host: NodeId): boolean {
+  return replica !== undefined && (replica.replicas ?? [replica]).some(({ at }) => at === host)
 }
 
 export interface Member extends PeerAddress, MemberDescription {}
@@ -129,7 +129,7 @@ export function configuredIdOf({ nodeId, machine }: Pick<Member, 'nodeId' | 'mac
 
 /** Returns the member whose `configuredIdOf` is `id`, ignoring promoted replicas. */
 export function findConfigured(members: readonly Member[], id: NodeId): Member | undefined {
-  return members.find(member => member.standIn === undefined && configuredIdOf(member) === id)
+  return members.find(member => member.promotedReplica === undefined && configuredIdOf(member) === id)
 }
 
 /** Returns a member's worker number: 2 for `a.w2`; 0 for the first worker, which uses the node's id, or if `machine` is absent. */

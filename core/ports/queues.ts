@@ -18,7 +18,7 @@ export interface QueueDeclaration {
   /** Maximum number of unacknowledged messages per consumer. Does not apply to stream readers. */
   readonly inflightMax: number
   /** Time a consumer has to acknowledge a message. Does not apply to stream readers or to a connector's sender. */
-  readonly answerMs: number
+  readonly ackTimeoutMs: number
   /** A message is dead-lettered after this many failed attempts. Does not apply without `deadLetters`, or to a connector's sender. */
   readonly attemptsMax: number
   /** A message delivered this often without success is dead-lettered, even if its consumers only disconnected. Requires `deadLetters`. */
@@ -114,7 +114,7 @@ export interface QueueStatus extends Readonly<QueueCounters> {
   readonly messages: number
   readonly bytes: number
   /** Messages in flight to consumers. */
-  readonly underWay: number
+  readonly inflight: number
   /** Messages awaiting a retry, or a postponed first delivery. */
   readonly again: number
   /** Messages awaiting transfer to the dead-letter queue or, after a resize, to the new partitions. */
@@ -122,7 +122,7 @@ export interface QueueStatus extends Readonly<QueueCounters> {
   readonly consumers: readonly {
     readonly clientId: string
     readonly nodeId: NodeId
-    readonly underWay: number
+    readonly inflight: number
     /** True if the consumer missed the acknowledgement timeout; it gets no messages until it responds. Always false with `ackTopics`. */
     readonly isSilent: boolean
     /** True for a stream reader, which does not remove messages. */

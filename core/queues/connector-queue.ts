@@ -31,7 +31,7 @@ export function connectorQueue(connector: ConnectorDefinition): QueueOptions {
     ordered: true,
     inflightMax: INFLIGHT_MAX,
     // Connectors have their own timeouts and retries, but a queue definition requires these two options.
-    answerMs: 60_000,
+    ackTimeoutMs: 60_000,
     attemptsMax: 1,
   }
 }

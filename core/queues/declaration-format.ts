@@ -43,7 +43,7 @@ export const declarationFormat = objectFormat<QueueDeclaration>({
   maxBytes: 'maxBytes',
   maxAgeMs: 'maxAgeMs',
   inflightMax: 'inflightMax',
-  answerMs: 'answerMs',
+  ackTimeoutMs: 'answerMs',
   attemptsMax: 'attemptsMax',
   deliveriesMax: 'deliveriesMax',
   ackTopics: 'ackTopics',

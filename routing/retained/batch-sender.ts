@@ -145,7 +145,7 @@ export class BatchSender {
     const mayBeBackdated = this.#isRecentWill(entry)
     const immediate = [...interested]
     let deferred: Deferred | undefined
-    for (const { nodeId, standIn, health } of this.#peers) {
+    for (const { nodeId, promotedReplica, health } of this.#peers) {
       if (interested.includes(nodeId)) continue
       const bypass = health === undefined ? undefined : this.#bypassOf(nodeId)
       if (bypass !== undefined) {
@@ -155,7 +155,7 @@ export class BatchSender {
         continue
       }
       const isBackup = nodeId === backup || nodeId === lastBackup
-      const isNeeded = isForAll || isBackup || holders.includes(nodeId) || standIn !== undefined
+      const isNeeded = isForAll || isBackup || holders.includes(nodeId) || promotedReplica !== undefined
       const stream = isNeeded ? undefined : this.#streams.get(nodeId)
       if (stream !== undefined) this.#use(stream, nowMs)
       if (stream === undefined || !mayDefer(stream, entry, nowMs, mayBeBackdated)) immediate.push(nodeId)

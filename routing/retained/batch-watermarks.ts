@@ -54,7 +54,9 @@ export class BatchWatermarks {
 
   /** Replaces the peers (excluding this node). Of `all`, it compares with `members`. */
   setMembers(members: readonly Member[], all: readonly Member[]): void {
-    this.#members = members.filter(({ state, standIn }) => state !== 'joining' && standIn === undefined)
+    this.#members = members.filter(
+      ({ state, promotedReplica }) => state !== 'joining' && promotedReplica === undefined,
+    )
     this.#all = all
     this.#replaceReaders()
   }

@@ -94,8 +94,9 @@ export class ClockSync {
   /** Replaces the members, including this one. A promoted replica reads the clock of its host. */
   setMembers(members: readonly Member[]): void {
     const machines = new Map(members.map(member => [member.nodeId, machineOf(member)]))
-    for (const { nodeId, standIn } of members)
-      if (standIn !== undefined) machines.set(nodeId, machines.get(standIn) ?? standIn)
+    for (const { nodeId, promotedReplica } of members)
+      if (promotedReplica !== undefined)
+        machines.set(nodeId, machines.get(promotedReplica) ?? promotedReplica)
     this.#machines = machines
     if (members.length > 1) this.#timer ??= this.#ports.clock.repeat(PROBE_INTERVAL_MS, () => this.#tick())
   }

@@ -111,12 +111,12 @@ function byNodeId(a: Pick<Member, 'nodeId'>, b: Pick<Member, 'nodeId'>): number 
 
 export type Holder = Pick<
   Member,
-  'nodeId' | 'state' | 'machine' | 'zone' | 'wantsThreeCopies' | 'standIn' | 'retainedRole'
+  'nodeId' | 'state' | 'machine' | 'zone' | 'hasReplicationFactorThree' | 'promotedReplica' | 'retainedRole'
 >
 
 /** Depends only on the member records, so that members with different replication factors agree. */
 export function holderCountOf(members: readonly Holder[]): number {
-  const hasThird = members.some(({ wantsThreeCopies }) => wantsThreeCopies === true)
+  const hasThird = members.some(({ hasReplicationFactorThree }) => hasReplicationFactorThree === true)
   return hasThird ? 3 : HOLDERS_MIN
 }
 
@@ -132,7 +132,7 @@ export function eligibleHolders(members: readonly Holder[], count = HOLDERS_MIN)
   const machines = new Set(eligible.map(machineOf))
   for (const member of members.toSorted(byNodeId)) {
     if (machines.size >= count) break
-    if (member.standIn !== undefined || machines.has(machineOf(member))) continue
+    if (member.promotedReplica !== undefined || machines.has(machineOf(member))) continue
     eligible.push(member)
     machines.add(machineOf(member))
   }
@@ -148,12 +148,12 @@ const BACKUP_GROUP_SIZE = 10
  */
 export function backupCandidates(nodeId: NodeId, members: readonly Member[]): readonly NodeId[] {
   const self = members.find(member => member.nodeId === nodeId)
-  if (self === undefined || self.standIn !== undefined) return []
+  if (self === undefined || self.promotedReplica !== undefined) return []
   const ring = ringOf(members)
   const position = ring.indexOf(self)
   const firstOfGroup = position - (position % BACKUP_GROUP_SIZE)
   const peers = [...ring.slice(firstOfGroup), ...ring.slice(0, firstOfGroup)].filter(
-    member => member !== self && member.standIn === undefined,
+    member => member !== self && member.promotedReplica === undefined,
   )
   const elsewhere = peers.filter(member => machineOf(member) !== machineOf(self))
   const otherZones = elsewhere.filter(({ zone }) => zone !== self.zone)

@@ -130,5 +130,5 @@ export class SyncPeer implements PassPeer {
 }
 
 export function isServing({ isLinkUp, member }: SyncPeer): boolean {
-  return isLinkUp && member.state !== 'joining' && member.standIn === undefined
+  return isLinkUp && member.state !== 'joining' && member.promotedReplica === undefined
 }

@@ -199,10 +199,12 @@ export class AgingCluster {
         const hosts = replication.records.replicaHostsOf(name)
         return (
           members.length === nodes.length &&
-          members.every(({ nodeId, standIn }) => isCurrent(nodeId) && standIn === undefined) &&
+          members.every(
+            ({ nodeId, promotedReplica }) => isCurrent(nodeId) && promotedReplica === undefined,
+          ) &&
           hosts.length > 0 &&
           hosts.every(isCurrent) &&
-          broker.copy?.behindSinceMs === undefined
+          broker.replica?.behindSinceMs === undefined
         )
       }),
     )

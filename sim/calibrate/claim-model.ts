@@ -16,8 +16,8 @@ const MEASURED_MS = 5000
 export interface ClaimLoad {
   /** Whether session claims are batched as in production, or use one transaction each. */
   readonly how: 'batched' | 'single'
-  /** Either a fixed number of claims in flight (`underWay`), or a fixed rate of claims (`perSecond`). */
-  readonly load: { readonly underWay: number } | { readonly perSecond: number }
+  /** Either a fixed number of claims in flight (`inflight`), or a fixed rate of claims (`perSecond`). */
+  readonly load: { readonly inflight: number } | { readonly perSecond: number }
 }
 
 export interface ClaimFigures {
@@ -45,11 +45,11 @@ export async function modelClaims({ how, load }: ClaimLoad, costs: StoreCosts): 
     await claim(`client-${++count}`)
     if (clock.now() >= startMs && clock.now() < endMs) latencies.push(clock.now() - fromMs)
   }
-  if ('underWay' in load) {
+  if ('inflight' in load) {
     const loop = async (): Promise<void> => {
       while (clock.now() < endMs) await one()
     }
-    for (let i = 0; i < load.underWay; i++) void loop()
+    for (let i = 0; i < load.inflight; i++) void loop()
   } else {
     const timer = clock.repeat(1000 / load.perSecond, () => void one())
     clock.schedule(endMs - clock.now(), () => timer.cancel())

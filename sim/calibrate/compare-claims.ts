@@ -22,12 +22,12 @@ const LATENCY: Tolerance = { better: 0.5, worse: 1, floor: 2 }
 /** The claim loads that test the model. They deliberately differ from the loads under which its constants were measured. */
 const CASES: readonly ClaimCase[] = [
   { how: 'single', load: { perSecond: 500 }, compared: [['p50', LATENCY]] },
-  { how: 'single', load: { underWay: 16 }, compared: [['perSecond', THROUGHPUT]] },
+  { how: 'single', load: { inflight: 16 }, compared: [['perSecond', THROUGHPUT]] },
   { how: 'batched', load: { perSecond: 1000 }, compared: [['p50', LATENCY]] },
   { how: 'batched', load: { perSecond: 8000 }, compared: [['p50', LATENCY]] },
   {
     how: 'batched',
-    load: { underWay: 300 },
+    load: { inflight: 300 },
     compared: [
       ['perSecond', THROUGHPUT],
       ['p50', LATENCY],
@@ -49,8 +49,8 @@ export async function compareClaims(lab: Lab, constants: Constants): Promise<Com
         results.push(
           await claimant.call(
             'run',
-            'underWay' in load
-              ? { ...common, kind: 'storm', underWay: load.underWay }
+            'inflight' in load
+              ? { ...common, kind: 'storm', inflight: load.inflight }
               : { ...common, kind: 'paced', perSecond: load.perSecond },
           ),
         )
@@ -74,6 +74,6 @@ export async function compareClaims(lab: Lab, constants: Constants): Promise<Com
 }
 
 function nameOf({ how, load }: ClaimCase, figure: keyof ClaimFigures): string {
-  const under = 'underWay' in load ? `${load.underWay} in flight` : `${load.perSecond}/s`
+  const under = 'inflight' in load ? `${load.inflight} in flight` : `${load.perSecond}/s`
   return `claims ${how}, ${under}: ${figure === 'perSecond' ? 'rate' : figure}`
 }

@@ -92,16 +92,16 @@ async function claimRates(lab: Lab & Scope, running: RunningBroker) {
   const timing = { warmupMs: lab.windowMs / 2, measureMs: lab.windowMs }
   // Warm up: the first claims hit a new database file and cold code.
   await claimant.call('run', {
-    ...{ prefix: 'warm-up', ...timing, kind: 'storm', how: 'single', underWay: SINGLE_CLAIMS },
+    ...{ prefix: 'warm-up', ...timing, kind: 'storm', how: 'single', inflight: SINGLE_CLAIMS },
   })
   const low = await claimant.call('run', {
     ...{ prefix: 'low', ...timing, kind: 'paced', how: 'single', perSecond: LOW_RATE },
   })
   const single = await claimant.call('run', {
-    ...{ prefix: 'single', ...timing, kind: 'storm', how: 'single', underWay: SINGLE_CLAIMS },
+    ...{ prefix: 'single', ...timing, kind: 'storm', how: 'single', inflight: SINGLE_CLAIMS },
   })
   const batched = await claimant.call('run', {
-    ...{ prefix: 'batched', ...timing, kind: 'storm', how: 'batched', underWay: STORM_CLAIMS },
+    ...{ prefix: 'batched', ...timing, kind: 'storm', how: 'batched', inflight: STORM_CLAIMS },
   })
   return { p50: low.p50, p99: low.p99, single: single.perSecond, batched: batched.perSecond }
 }
@@ -112,11 +112,11 @@ async function putsAndEvents(lab: Lab & Scope, { port }: RunningBroker) {
   const start = () => startHelper<StoreApi>(lab, 'load', script, [`http://127.0.0.1:${port}`])
   const writer = start()
   const watcher = start()
-  const put = { underWay: PUTS_IN_FLIGHT, perTransaction: 1 }
+  const put = { inflight: PUTS_IN_FLIGHT, perTransaction: 1 }
   await writer.call('puts', { ...put, prefix: 'warm-up/', forMs: windowMs / 2 })
   const puts = await writer.call('puts', { ...put, prefix: 'puts/', forMs: windowMs })
   await watcher.call('watch', 'watched/')
-  const many = { ...put, underWay: 4, perTransaction: EVENTS_PER_TRANSACTION }
+  const many = { ...put, inflight: 4, perTransaction: EVENTS_PER_TRANSACTION }
   // Warm up: the first events run cold code.
   await writer.call('puts', { ...many, prefix: 'watched/a/', forMs: windowMs / 2 })
   const before = await watcher.call('count')
@@ -137,7 +137,7 @@ async function bytesPerRecord(lab: Lab & Scope, running: RunningBroker) {
   await displaceLog(running)
   const empty = await sample()
   await claimant.call('run', {
-    ...{ kind: 'storm', how: 'batched', underWay: STORM_CLAIMS, prefix: 'fill' },
+    ...{ kind: 'storm', how: 'batched', inflight: STORM_CLAIMS, prefix: 'fill' },
     ...{ warmupMs: 0, measureMs: FILL_WINDOWS * lab.windowMs },
   })
   const logged = await sample()

@@ -56,9 +56,9 @@ export interface ChaosOptions {
   /** True if the faults include operator actions: switching the propagation mode, draining and restarting nodes. */
   readonly isOperated?: boolean | undefined
   /** Replication factor. Above 1, faults include permanent node loss; with 3, also of two nodes. Default: 1. */
-  readonly copies?: number | undefined
+  readonly replicationFactor?: number | undefined
   /** Minimum in-sync replicas, counting the node itself (`sessions.inSyncReplicasMin`). */
-  readonly copiesMin?: number | undefined
+  readonly inSyncReplicasMin?: number | undefined
   readonly hasQueues?: boolean | undefined
   readonly hasConnectors?: boolean | undefined
   /** Adds long-lived retained messages, short-lived tombstones, and faults that outlast them. */
@@ -218,7 +218,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
   })
   const longLived = retainedWork && {
     history: retainedWork.history,
-    holderCount: Math.max(2, Math.min(world.copies, world.machines.length)),
+    holderCount: Math.max(2, Math.min(world.replicationFactor, world.machines.length)),
     lostMachines: world.machines.reduce((sum, [first]) => sum + (first?.lostMachines ?? 0), 0),
     values: unsettled.length === 0 ? await readRetained(world, 'k/#') : [],
   }
@@ -298,8 +298,8 @@ function randomFaults(world: World, options: ChaosOptions): Fault[] {
     hasPowerCuts: options.hasPowerCuts,
     hasMachineFaults: options.hasMachineFaults,
     hasLongFaults: options.hasRetained,
-    hasNodeLoss: world.copies > 1,
-    hasDoubleLoss: world.copies > 2,
+    hasNodeLoss: world.replicationFactor > 1,
+    hasDoubleLoss: world.replicationFactor > 2,
   })
   const isMisconfigured = options.isMisconfigured === true
   const hasUsual = options.diskFaults !== 'only' && !(isMisconfigured && options.seed % 2 === 0)
@@ -327,8 +327,8 @@ function makeWorld({
   nodes,
   workers = 1,
   minutes,
-  copies = 1,
-  copiesMin = 1,
+  replicationFactor = 1,
+  inSyncReplicasMin = 1,
   isDetailed = false,
   hasQueues = false,
   hasConnectors = false,
@@ -362,8 +362,8 @@ function makeWorld({
     latency: latencies[seed % latencies.length] as LatencyProfile,
     gossip: { lost: seed % 4 === 0 ? 0.3 : 0.02, doubled: 0.05, delayMs: 10 },
     isDetailed,
-    copies,
-    copiesMin,
+    replicationFactor,
+    inSyncReplicasMin,
     outboxMessagesMax: smallOutboxOf(seed, diskFaults),
     hasAtomicWrites: diskFaults !== undefined,
     eventsMax: nodes * workers * (minutesMax + 1) * EVENTS_PER_NODE_MINUTE_MAX,

@@ -224,14 +224,14 @@ export class FaultInjector {
     const { from, to } = SECOND_LOSS_MS
     const intervalMs = from * (to / from) ** this.#world.random(`second loss at ${atMs}`).fraction()
     const poll = this.#world.clock.repeat(intervalMs, () => {
-      const promotedOn = this.#recordOf(name)?.standIn
+      const promotedOn = this.#recordOf(name)?.promotedReplica
       const host = this.#world.nodes.find(node => node.name === promotedOn)
       if (host === undefined) return
       poll.cancel()
       const second = host.workerIds
       const hosts = this.#namesOf(second)
       const promoted = this.#promotedNames().filter(other =>
-        hosts.includes(this.#recordOf(other)?.standIn ?? ''),
+        hosts.includes(this.#recordOf(other)?.promotedReplica ?? ''),
       )
       const atRisk = [...hosts, ...promoted, ...siblings.filter(other => !this.#isRetired(other))]
       const isSafe = atRisk.every(held => this.#survives(held, [...workerIds, ...second]))
@@ -246,8 +246,8 @@ export class FaultInjector {
   /** True if the member has an in-sync replica outside the `lost` machines: one that is recorded, and not reported as lagging. */
   #survives(name: NodeId, lost: readonly NodeId[]): boolean {
     const { nodes } = this.#world
-    const recorded = this.#recordOf(name)?.copies.map(({ nodeId }) => nodeId) ?? []
-    const reported = nodes.find(node => node.name === name)?.broker?.copy?.replicas
+    const recorded = this.#recordOf(name)?.replicas.map(({ nodeId }) => nodeId) ?? []
+    const reported = nodes.find(node => node.name === name)?.broker?.replica?.replicas
     return nodes.some(
       host =>
         !lost.includes(host.nodeId) &&
@@ -288,7 +288,7 @@ export class FaultInjector {
       this.#expectFailover(name)
       if (kind === 'power-cut') return node.cutPower()
       for (const record of this.#world.nodes.map(other => this.#recordOf(other.name)))
-        if (record?.copies.every(replica => replica.nodeId === name) === true)
+        if (record?.replicas.every(replica => replica.nodeId === name) === true)
           this.#staleRecords.add(record.nonce)
       node.loseMachine()
     })
@@ -308,11 +308,11 @@ export class FaultInjector {
 
   #hasInSyncReplica({ name, broker }: SimNode): boolean {
     // `sessions.inSyncReplicasMin` may let the node continue without a replica that the store still lists.
-    if (broker?.copy?.behindSinceMs !== undefined && broker.copy.isAwaited !== true) return false
-    const { epoch, copies = [], nonce = '' } = this.#recordOf(name) ?? {}
+    if (broker?.replica?.behindSinceMs !== undefined && broker.replica.isAwaited !== true) return false
+    const { epoch, replicas = [], nonce = '' } = this.#recordOf(name) ?? {}
     if (broker === undefined && this.#staleRecords.has(nonce)) return false
     const { state } = this.#world.service
-    return copies.length > 0 && new TextDecoder().decode(state.get(keys.epoch)?.value) === String(epoch)
+    return replicas.length > 0 && new TextDecoder().decode(state.get(keys.epoch)?.value) === String(epoch)
   }
 
   /**
@@ -332,9 +332,9 @@ export class FaultInjector {
   /** Returns the members whose failover is in progress. */
   #promotedNames(): readonly NodeId[] {
     return this.#world.service.state
-      .range(keys.copies)
-      .map(({ key }) => key.slice(keys.copies.length))
-      .filter(name => this.#recordOf(name)?.standIn !== undefined && !this.#isRetired(name))
+      .range(keys.replicaRecords)
+      .map(({ key }) => key.slice(keys.replicaRecords.length))
+      .filter(name => this.#recordOf(name)?.promotedReplica !== undefined && !this.#isRetired(name))
   }
 
   #recordOf(name: NodeId): ReplicaRecord | undefined {

@@ -78,15 +78,16 @@ export class ProbeWorkload {
   }
 
   #periodOf({ name, node, atMs, durationMs }: Fault & { kind: 'machine' }): DiskFaultPeriod {
-    const { copies, copiesMin, machines } = this.#world
+    const { replicationFactor, inSyncReplicasMin, machines } = this.#world
     const period = { machine: node, fromMs: atMs, toMs: atMs + durationMs }
     if (name === criticalSpace.name)
       return { ...period, sessionOutageMs: HANDOVER_DEADLINE_MS, peerOutageMs: 0 }
-    const needsEveryReplica = copies > 1 && copiesMin >= Math.min(copies, machines.length)
-    const replacementMs = machines.length > copiesMin ? FAILOVER_DEADLINE_MS : Infinity
+    const needsEveryReplica =
+      replicationFactor > 1 && inSyncReplicasMin >= Math.min(replicationFactor, machines.length)
+    const replacementMs = machines.length > inSyncReplicasMin ? FAILOVER_DEADLINE_MS : Infinity
     return {
       ...period,
-      sessionOutageMs: copies > 1 ? FAILOVER_DEADLINE_MS : Infinity,
+      sessionOutageMs: replicationFactor > 1 ? FAILOVER_DEADLINE_MS : Infinity,
       peerOutageMs: needsEveryReplica ? replacementMs : 0,
     }
   }

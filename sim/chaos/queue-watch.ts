@@ -49,10 +49,10 @@ export function unfinishedQueues({ queues, nodes }: World): readonly string[] {
     if (found.length !== partitions)
       return [`the queue ${name} has ${partitions} partitions, and is on ${found.length} nodes`]
     return found.flatMap(queue => {
-      const { messages, underWay, again, parked, nodeId } = queue
+      const { messages, inflight, again, parked, nodeId } = queue
       if (messages === 0) return []
       return [
-        `the queue ${labelOf(queue)} on ${nodeId} has ${messages} messages, ${underWay} in flight, ${again} ` +
+        `the queue ${labelOf(queue)} on ${nodeId} has ${messages} messages, ${inflight} in flight, ${again} ` +
           `awaiting redelivery, ${parked} parked`,
       ]
     })

@@ -18,7 +18,7 @@ const CONSUMER_ACK_TIMEOUT_MS = 4000
 /** One in this many messages of the `jobs` queue is a poison message, which every MQTT 5 consumer of that queue rejects. */
 const POISON_ONE_IN = 23
 
-const common = { maxBytes: 2 ** 40, inflightMax: 3, answerMs: CONSUMER_ACK_TIMEOUT_MS, attemptsMax: 3 }
+const common = { maxBytes: 2 ** 40, inflightMax: 3, ackTimeoutMs: CONSUMER_ACK_TIMEOUT_MS, attemptsMax: 3 }
 /** The queues declared in every node's configuration. */
 export const simulatedQueues: readonly QueueOptions[] = [
   { ...common, name: 'jobs', filters: ['work/+'], deadLetters: 'dead' },

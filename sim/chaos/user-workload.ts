@@ -25,7 +25,7 @@ export const userQueues: readonly QueueOptions[] = ['inbox', 'acme:inbox', 'beta
   filters: ['u/#'],
   maxBytes: 2 ** 40,
   inflightMax: 3,
-  answerMs: 4000,
+  ackTimeoutMs: 4000,
   attemptsMax: 3,
 }))
 

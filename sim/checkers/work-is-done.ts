@@ -150,7 +150,7 @@ function deliveredTwice(
     if (before === undefined) continue
     const { closedMs, abandonedMs, disconnectSentMs } = before.connection
     const goneMs = Math.min(closedMs ?? Infinity, abandonedMs ?? Infinity, disconnectSentMs ?? Infinity)
-    const answerMs = queues.find(queue => queue.name === name)?.answerMs ?? Infinity
+    const ackTimeoutMs = queues.find(queue => queue.name === name)?.ackTimeoutMs ?? Infinity
     if (goneMs <= delivery.atMs) continue
     // A second delivery is allowed after a migration, because the queue's new node redelivers all unacknowledged messages.
     const hasMoved = ownerships.some(
@@ -159,7 +159,10 @@ function deliveredTwice(
     )
     if (hasMoved) continue
     const held = heldSince(history, before)
-    if (longestSilence(answers.get(before.connection) ?? [], held, delivery.atMs) >= answerMs - TRANSIT_MS)
+    if (
+      longestSilence(answers.get(before.connection) ?? [], held, delivery.atMs) >=
+      ackTimeoutMs - TRANSIT_MS
+    )
       continue
     const detail =
       `${before.payload} was delivered to ${describe(before)} and to ${describe(delivery)}, although nothing had ` +

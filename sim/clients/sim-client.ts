@@ -346,10 +346,10 @@ export class SimClient {
     const packetId = packet.messageId ?? 0
     const isCurrent = this.#current === line
     const payload = unpadded(packet.payload.toString())
-    const underWay = packet.qos === 2 && isCurrent ? this.#received.get(packetId) : undefined
-    const isRetransmission = underWay !== undefined
-    if (isRetransmission && underWay !== payload)
-      this.#breach(line, 'packet-id-reused', `${packetId}: ${underWay} was not released, then ${payload}`)
+    const inflight = packet.qos === 2 && isCurrent ? this.#received.get(packetId) : undefined
+    const isRetransmission = inflight !== undefined
+    if (isRetransmission && inflight !== payload)
+      this.#breach(line, 'packet-id-reused', `${packetId}: ${inflight} was not released, then ${payload}`)
     history.deliveries.push({
       clientId: this.profile.clientId,
       connection: line.record,

@@ -47,9 +47,9 @@ export interface WorldOptions {
   /** Initial subscription propagation mode. Default: gossip. */
   readonly mode?: SubscriptionMode
   /** Replication factor, as in `sessions.replicationFactor`. Default: 1. */
-  readonly copies?: number
+  readonly replicationFactor?: number
   /** Minimum number of in-sync replicas, as in `sessions.inSyncReplicasMin`. */
-  readonly copiesMin?: number
+  readonly inSyncReplicasMin?: number
   /** True if nodes delete the replicas that they no longer need to host, which takes ten minutes. */
   readonly deletesReplicas?: boolean
   /** Durable queues that every node declares. Default: none. */
@@ -132,8 +132,8 @@ export abstract class Environment {
   /** The machines with `node.dedicatedIndexWorker`. A change applies to the brokers that start after it. */
   readonly dedicatedMachines = new Set<NodeId>()
   readonly mode: SubscriptionMode
-  readonly copies: number
-  readonly copiesMin: number
+  readonly replicationFactor: number
+  readonly inSyncReplicasMin: number
   readonly deletesReplicas: boolean
   readonly queues: readonly QueueOptions[]
   readonly users: WorldOptions['users']
@@ -167,8 +167,8 @@ export abstract class Environment {
     isDetailed,
     eventsMax,
     mode,
-    copies = 1,
-    copiesMin = 1,
+    replicationFactor = 1,
+    inSyncReplicasMin = 1,
     deletesReplicas = false,
     queues = [],
     users,
@@ -187,8 +187,8 @@ export abstract class Environment {
     clock = new VirtualClock(microtaskDrainer(), eventsMax),
   }: WorldOptions) {
     this.cluster = cluster
-    this.copies = copies
-    this.copiesMin = copiesMin
+    this.replicationFactor = replicationFactor
+    this.inSyncReplicasMin = inSyncReplicasMin
     this.deletesReplicas = deletesReplicas
     this.queues = queues
     this.users = users

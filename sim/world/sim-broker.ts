@@ -46,9 +46,9 @@ export interface SimBrokerOptions {
   /** The configured node id. Set only if `nodeId` has a suffix, which a node takes if it rejoins before its failover has ended. */
   readonly configuredId?: NodeId | undefined
   /** Set for a promoted replica: the member that hosts it. */
-  readonly standIn?: NodeId
+  readonly promotedReplica?: NodeId
   /** The replica from which this broker is promoted. */
-  readonly copy?: HostedReplica
+  readonly replica?: HostedReplica
   /** The transport's `nodeId` names the process's place in the network and may differ from the broker's. */
   readonly transport: MeshTransport
   readonly replication?: StoreReplication | undefined
@@ -84,20 +84,20 @@ export class SimBroker {
       promotedReplicas,
       isRenamed = false,
       configuredId,
-      standIn,
-      copy,
+      promotedReplica,
+      replica,
     } = options
-    const lingers = replication !== undefined && standIn === undefined
+    const lingers = replication !== undefined && promotedReplica === undefined
     const store = new PacedStore(lingers ? new LingeringStore(options.store, clock) : options.store)
     const { integrity } = options
-    const checkpoint = standIn === undefined && {
+    const checkpoint = promotedReplica === undefined && {
       disk: integrity.store as CheckpointDisk,
       checkpointEntriesMin: CHECKPOINT_ENTRIES_MIN,
     }
     const journals = storeJournals(store, logger, { integrity, ...checkpoint })
     const random = world.processRandom()
     const keys = coordinationKeys(world.cluster)
-    const leaseLog = new LeaseLog(world.clock, keys, transport.nodeId, standIn !== undefined)
+    const leaseLog = new LeaseLog(world.clock, keys, transport.nodeId, promotedReplica !== undefined)
     world.incarnations.push(leaseLog.record)
     transport.onSessionFrameSent = (to, frame) => leaseLog.sent(to, frame)
     const storeClient = new StoreClient({ ...world.storeContext, leaseLog }, transport.nodeId, clock)
@@ -123,14 +123,14 @@ export class SimBroker {
         },
         ...journals,
         integrity,
-        ...(copy && { timelineMemory: continuedTimeline(journals.timelineMemory, copy, clock) }),
+        ...(replica && { timelineMemory: continuedTimeline(journals.timelineMemory, replica, clock) }),
         room: world.capacityOf(transport.nodeId),
         access: {},
         ...(world.users && simulatedUsers(random, world.users.acls)),
         requests: world.requests.member(transport),
-        connectors: standIn === undefined ? world.connectors : undefined,
+        connectors: promotedReplica === undefined ? world.connectors : undefined,
         compileRules: world.compileRules,
-        events: standIn === undefined ? world.nodeEvents : undefined,
+        events: promotedReplica === undefined ? world.nodeEvents : undefined,
         coordinationStore: guard,
         storeRefusal: guard.refusal,
         portMetrics: [],
@@ -139,9 +139,9 @@ export class SimBroker {
         ...nodeOptions(nodeId, world),
         ...{ dataDirId, lockId: options.lockId, isRenamed, configuredId, cluster: world.cluster },
         hasDedicatedWorker: workerIds.some(id => world.dedicatedMachines.has(id)),
-        ...(standIn === undefined
+        ...(promotedReplica === undefined
           ? { declared: world.queues, ...(workerIds.length > 1 && { workers: workerIds }) }
-          : { standIn, standInMachine: workerIds[0] }),
+          : { promotedReplica, promotedReplicaMachine: workerIds[0] }),
       },
     )
     for (const tails of [world.lateTails, world.interruptedTails, world.incompleteTails])

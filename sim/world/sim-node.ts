@@ -133,7 +133,7 @@ export class SimNode {
       this.#world.reportUncaught(`${this.nodeId} threw: ${stackOf(error)}`)
       this.crash('uncaught exception')
     })
-    if (this.#world.copies === 1) this.#launch(clock, this.nodeId)
+    if (this.#world.replicationFactor === 1) this.#launch(clock, this.nodeId)
     else this.#resolveNodeId(clock)
   }
 
@@ -269,10 +269,14 @@ export class SimNode {
       clock,
       logger,
     }
-    const settings = { ...REPLICATION, machineRun: this.#machineRun, replicaCount: this.#world.copies - 1 }
+    const settings = {
+      ...REPLICATION,
+      machineRun: this.#machineRun,
+      replicaCount: this.#world.replicationFactor - 1,
+    }
     const replication = new LocalStoreReplication(context, {
       ...settings,
-      isRequired: this.#world.copiesMin > 1,
+      isRequired: this.#world.inSyncReplicasMin > 1,
       random: this.#world.processRandom(),
     })
     const promotions = new SimPromotions(this.#world, {
@@ -299,12 +303,12 @@ export class SimNode {
     )
     const promotedReplicas: PromotedReplicas = {
       isOwnerRunning: ({ nodeId }) => Promise.resolve(this.#world.acceptsConnections(this.nodeId, nodeId)),
-      start: (copy, released, retire) => {
-        const { nodeId } = copy
+      start: (replica, released, retire) => {
+        const { nodeId } = replica
         for (const node of this.#world.nodes) node.recordPermanentEnd(nodeId)
         places
           .empty(nodeId, released, async () => {
-            await retire(await promotions.promote(copy))
+            await retire(await promotions.promote(replica))
             return true
           })
           .catch((error: unknown) =>

@@ -95,20 +95,24 @@ export class SimPromotions {
 
   #mayPreload({ nodeId, line }: HostedReplica): boolean {
     const world = this.#world
-    if (line === undefined || world.copies > 2 || world.acceptsConnections(this.#host.nodeId, nodeId))
+    if (
+      line === undefined ||
+      world.replicationFactor > 2 ||
+      world.acceptsConnections(this.#host.nodeId, nodeId)
+    )
       return false
     return !postponesFailover(world.service.state.get(coordinationKeys(world.cluster).restarting(nodeId)))
   }
 
   /** Resolves with undefined if the replica must be loaded again, because a preload was not used or damage was found. */
   async #run(
-    copy: HostedReplica,
+    replica: HostedReplica,
     disk: Store,
     switchToReplica?: () => Promise<void>,
   ): Promise<Incarnation | undefined> {
     const world = this.#world
     const { clock, settings, running, scrub, name, workerIds, nodeId: site } = this.#host
-    const { nodeId, disk: dataDirId } = copy
+    const { nodeId, disk: dataDirId } = replica
     const logger = new TraceLogger(world, `${nodeId} at ${site}`, {})
     const integrity = new OwnerIntegrity(disk, { ...scrub, clock, logger })
     const store = new ReplicatedStore(integrity.store)
@@ -127,8 +131,8 @@ export class SimPromotions {
       workerIds,
       dataDirId,
       replication,
-      standIn: name,
-      copy,
+      promotedReplica: name,
+      replica,
     })
     let isPromoted = false
     const notePromotion = (): void => {

@@ -24,7 +24,7 @@ import { askMembersAs, type AskMembers } from './ask-members.ts'
 import type { Caller } from './callers.ts'
 import type { SendToMember } from './member-proxy.ts'
 import { mergeWorkers } from './merge-workers.ts'
-import { pathsOf, routeSchemaOf } from './route-schemas.ts'
+import { routeSchemaOf } from './route-schemas.ts'
 import type { ManagedEtcdStatus } from '../schemas/admin/cluster.ts'
 import type { Rebalancing } from '../schemas/admin/rebalance.ts'
 import type { MessageControl } from '../schemas/admin/message-control.ts'
@@ -116,19 +116,18 @@ export class AdminApi {
     handlers: NoInfer<{ [Name in keyof Ops]: Handler<Ops[Name]> }>,
   ): void {
     for (const [name, operation] of Object.entries(operations)) {
-      const { method, role, bodyBytesMax } = operation
+      const { method, path, role, bodyBytesMax } = operation
       this.operations.push(operation)
-      for (const url of pathsOf(operation))
-        this.server.route({
-          method,
-          url,
-          schema: routeSchemaOf(operation),
-          config: { role, operation },
-          ...(bodyBytesMax !== undefined && { bodyLimit: bodyBytesMax }),
-          // A node that is only probed never loads the schema compiler.
-          ...(role === 'none' && { serializerCompiler: () => JSON.stringify }),
-          handler: (_request, reply) => this.#respond(operation, handlers[name] as Handler<Operation>, reply),
-        })
+      this.server.route({
+        method,
+        url: path,
+        schema: routeSchemaOf(operation),
+        config: { role, operation },
+        ...(bodyBytesMax !== undefined && { bodyLimit: bodyBytesMax }),
+        // A node that is only probed never loads the schema compiler.
+        ...(role === 'none' && { serializerCompiler: () => JSON.stringify }),
+        handler: (_request, reply) => this.#respond(operation, handlers[name] as Handler<Operation>, reply),
+      })
     }
   }
 

@@ -11,7 +11,8 @@ import { auditRequests } from './audit-log.ts'
 import { StatsHistory } from '../observability/stats-history.ts'
 import { HistoryBackups, type ChartedMember } from './history-backups.ts'
 import { addMemberProxy } from './member-proxy.ts'
-import { serveBothNames } from './renamed-api.ts'
+import { sendUndefinedAsNull } from './undefined-as-null.ts'
+import { addFormerFields } from './former-names.ts'
 import { abortRevokedRequests } from './revoked-requests.ts'
 import { schemaErrorFormatter } from './route-schemas.ts'
 import { compilersFactory } from './schema-compilers.ts'
@@ -101,7 +102,8 @@ export async function createAdminServer(options: AdminServerOptions): Promise<Ad
     addErrorResponses(app, options.logger)
     auditRequests(app, options.logger)
     addTenantGateway(app, callers)
-    serveBothNames(app)
+    sendUndefinedAsNull(app)
+    addFormerFields(app)
     const nodeId = (): string => api.nodeId
     const send = addMemberProxy(app, nodeId, historyBackups.requests, callers, options.memberIdOf)
     const api = new AdminApi(app, source, send, isFirstWorker ? workers : [])

@@ -9,7 +9,7 @@ interface MemberResponses<View> {
   readonly each: { nodeId: string; response: ForwardedResponse | undefined; view: View | undefined }[]
   readonly views: View[]
   /** The members that failed or did not respond, and the workers that a response names as silent. */
-  readonly silent: string[]
+  readonly unresponsive: string[]
   /** The members that responded with 404, as a version without the operation does. */
   readonly outdated: string[]
 }
@@ -28,7 +28,7 @@ export type AskMembers = <Op extends Operation>(
 /** Returns the ids of the nodes that serve the admin API, this node first. Promoted replicas and pending members are excluded. */
 export function adminNodes({ nodeId, members }: ClusterStatus): string[] {
   const others = members
-    .filter(({ standIn, isPending }) => standIn === undefined && isPending !== true)
+    .filter(({ promotedReplica, isPending }) => promotedReplica === undefined && isPending !== true)
     .map(member => member.nodeId)
   return [...new Set([nodeId, ...others])]
 }
@@ -45,14 +45,14 @@ export function askMembersAs(
       const response = caller && own && (await send(nodeId, requestOf(operation, own), { ...caller, ...as }))
       if (response === undefined || response.status >= 300) return { nodeId, response, view: undefined }
       const view: unknown = operation.response === undefined ? response.body : JSON.parse(response.body)
-      return { nodeId, response, view: view as { silent?: string[] } }
+      return { nodeId, response, view: view as { unresponsive?: string[] } }
     }
     const each = await Promise.all(Array.from(new Set(members), askOne))
     const views = each.flatMap(({ view }) => view ?? [])
-    const failed = { silent: [] as string[], outdated: [] as string[] }
+    const failed = { unresponsive: [] as string[], outdated: [] as string[] }
     for (const { nodeId, response, view } of each)
-      if (view === undefined) failed[response?.status === 404 ? 'outdated' : 'silent'].push(nodeId)
-    failed.silent.push(...views.flatMap(({ silent = [] }) => silent))
+      if (view === undefined) failed[response?.status === 404 ? 'outdated' : 'unresponsive'].push(nodeId)
+    failed.unresponsive.push(...views.flatMap(({ unresponsive = [] }) => unresponsive))
     return { each, views, ...failed }
   }
 }

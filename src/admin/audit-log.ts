@@ -21,7 +21,7 @@ export function auditRequests(app: FastifyInstance, logger: Logger): void {
       subject: caller.subject,
       from: caller.from,
       through: caller.through,
-      order: `${request.method} ${routeOptions.config.operation?.formerPath ?? routeOptions.url ?? ''}`,
+      order: `${request.method} ${routeOptions.url ?? ''}`,
       details: details(request, reply.statusCode < 400),
       outcome: reply.statusCode < 400 ? 'done' : errorCode(payload),
     })

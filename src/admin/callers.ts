@@ -23,6 +23,8 @@ export interface Caller {
   readonly through?: string
   /** True if the node's first worker sent this request to each worker, in order to merge their responses. */
   readonly isWorker?: boolean
+  /** True if a member of release 0.7.0 sent the request (see former-names.ts). */
+  readonly readsFormerNames?: boolean
 }
 
 /** Tokens as configured: `admin.token`, lists of `<name>=<token>`, and the rules for JWTs. */

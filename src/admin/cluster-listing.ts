@@ -46,20 +46,22 @@ export async function clusterPage<Op extends Operation<object, ListingPage>>(
   const items: object[] = []
   const unfinished: string[] = []
   const outdated: string[] = []
-  const silent = failedNodes(status)
+  const unresponsive = failedNodes(status)
   for (const { nodeId, response, view } of each) {
     if (view !== undefined) {
       items.push(...(view[listing.items] as object[]).map(item => ({ ...item, nodeId })))
-      silent.push(...(view.silent ?? []))
+      unresponsive.push(...(view.unresponsive ?? []))
       if (view.next !== null) unfinished.push(`${nodeId}:${view.next}`)
-    } else if (response === undefined || response.status >= 500) silent.push(nodeId)
+    } else if (response === undefined || response.status >= 500) unresponsive.push(nodeId)
     else if (isFirst) outdated.push(nodeId)
     else refusePage()
   }
-  return { [listing.items]: items, next: unfinished.join(',') || null, silent, outdated }
+  return { [listing.items]: items, next: unfinished.join(',') || null, unresponsive, outdated }
 }
 
 /** Returns the nodes that have sessions but no admin API: those that are offline or failing over. */
-export function failedNodes({ members, gone = [] }: ClusterStatus): string[] {
-  return [...gone, ...members.filter(({ standIn }) => standIn !== undefined)].map(({ nodeId }) => nodeId)
+export function failedNodes({ members, offline = [] }: ClusterStatus): string[] {
+  return [...offline, ...members.filter(({ promotedReplica }) => promotedReplica !== undefined)].map(
+    ({ nodeId }) => nodeId,
+  )
 }

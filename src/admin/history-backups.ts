@@ -23,7 +23,7 @@ const REQUEST = Buffer.from(
 )
 
 type Range = keyof StatsHistory['ranges']
-export type ChartedMember = Pick<Member, 'nodeId' | 'incarnation' | 'machine' | 'standIn'>
+export type ChartedMember = Pick<Member, 'nodeId' | 'incarnation' | 'machine' | 'promotedReplica'>
 
 export class HistoryBackups {
   /** Carries all other requests between members. */
@@ -36,7 +36,7 @@ export class HistoryBackups {
 
   constructor(stats: StatsHistory, requests: MemberRequests, members: () => readonly ChartedMember[]) {
     this.#stats = stats
-    this.#members = () => members().filter(({ standIn }) => standIn === undefined)
+    this.#members = () => members().filter(({ promotedReplica }) => promotedReplica === undefined)
     this.requests = {
       ask: (nodeId, request) => requests.ask(nodeId, request),
       serve: handler =>
@@ -96,10 +96,10 @@ export class HistoryBackups {
   }
 
   /** Selects one backup for each process that has not supplied its own history. `silent` lists the unresponsive nodes and workers. */
-  select(offered: readonly HistoryBackup[], silent: readonly string[]): HistoryBackup[] {
+  select(offered: readonly HistoryBackup[], unresponsive: readonly string[]): HistoryBackup[] {
     const selected = new Map(offered.map(backup => [backup.process, backup]))
     for (const member of this.#members())
-      if (!silent.includes(machineOf(member)) && !silent.includes(configuredIdOf(member)))
+      if (!unresponsive.includes(machineOf(member)) && !unresponsive.includes(configuredIdOf(member)))
         selected.delete(processOf(member))
     return [...selected.values()]
   }

@@ -1,6 +1,5 @@
 export interface JsonSchema {
   readonly description?: string
-  readonly deprecated?: boolean
   readonly format?: string
   readonly nullable?: boolean
   readonly items?: JsonSchema

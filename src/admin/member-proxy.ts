@@ -4,6 +4,7 @@ import { decodeFrame, encodeFrame, type MemberRequests } from '../../core/ports/
 import type { Caller, Callers } from './callers.ts'
 import type { HttpRequest } from '../schemas/admin/operation.ts'
 import { refuse } from './admin-error.ts'
+import { currentUrl } from './former-names.ts'
 
 const PREFIX = '/nodes/'
 /**
@@ -17,6 +18,8 @@ const NODE_TIMEOUT_MS = 3500
 interface ForwardedRequest extends HttpRequest {
   /** The caller, as authenticated by the forwarding member. */
   readonly caller: Caller
+  /** Set on the wire by every release after 0.7.0. */
+  readonly hasCurrentNames?: true
 }
 
 export interface ForwardedResponse {
@@ -64,8 +67,8 @@ export function addMemberProxy(
   const ask = async (member: string, question: ForwardedRequest): Promise<ForwardedResponse> =>
     memberIdOf(member) === memberIdOf(nodeId())
       ? await answer(question)
-      : (decodeFrame(await questions.ask(memberIdOf(member), encodeFrame(question))) as ForwardedResponse)
-  questions.serve(async question => encodeFrame(await answer(decodeFrame(question) as ForwardedRequest)))
+      : (decodeFrame(await questions.ask(memberIdOf(member), encodeRequest(question))) as ForwardedResponse)
+  questions.serve(async question => encodeFrame(await answer(decodeRequest(question))))
   app.route<{ Params: { nodeId: string } }>({
     method: ['GET', 'POST', 'PUT', 'PATCH', 'DELETE'],
     url: `${PREFIX}:nodeId/*`,
@@ -93,4 +96,15 @@ export function addMemberProxy(
     const late = delay(timeoutMs, undefined, { ref: false })
     return await Promise.race([ask(member, question).catch(() => undefined), late])
   }
+}
+
+function encodeRequest(request: ForwardedRequest): Uint8Array {
+  return encodeFrame({ ...request, hasCurrentNames: true })
+}
+
+function decodeRequest(bytes: Uint8Array): ForwardedRequest {
+  const request = decodeFrame(bytes) as ForwardedRequest
+  const readsFormerNames = request.hasCurrentNames !== true
+  const url = readsFormerNames ? currentUrl(request.url) : request.url
+  return { ...request, url, caller: { ...request.caller, readsFormerNames } }
 }

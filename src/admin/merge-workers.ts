@@ -7,7 +7,7 @@ import { pageShare, refusePage, type Listing, type ListingQuery } from './cluste
 /** Separates the workers' cursors in the `next` cursor of a listing. */
 const CURSOR_SEPARATOR = '~'
 /** Replaces the cursor of a worker that did not respond: a cursor cannot be retried, so all later pages report the worker as missing. */
-const SILENT_CURSOR = '-'
+const UNRESPONSIVE_CURSOR = '-'
 
 /** Returns the merged response to an operation of `node` scope, or undefined to leave the request to this worker's handler. */
 export async function mergeWorkers(
@@ -26,8 +26,11 @@ export async function mergeWorkers(
   }
   const [own] = each
   if (own?.view === undefined) return own?.response && relayError(own.response)
-  const silent = each.filter(({ view }) => view === undefined).map(({ nodeId }) => nodeId)
-  return { ...operation.merge?.(views as [object], silent, input), ...(silent.length > 0 && { silent }) }
+  const unresponsive = each.filter(({ view }) => view === undefined).map(({ nodeId }) => nodeId)
+  return {
+    ...operation.merge?.(views as [object], unresponsive, input),
+    ...(unresponsive.length > 0 && { unresponsive }),
+  }
 }
 
 async function mergePages(
@@ -46,16 +49,16 @@ async function mergePages(
   if (outdated.length > 0) refusePage()
   const next = each.map(({ view }, index) => {
     if (view !== undefined) return view.next ?? ''
-    return cursors?.[index] === '' ? '' : SILENT_CURSOR
+    return cursors?.[index] === '' ? '' : UNRESPONSIVE_CURSOR
   })
-  const silent = workers.filter((_, index) => next[index] === SILENT_CURSOR)
+  const unresponsive = workers.filter((_, index) => next[index] === UNRESPONSIVE_CURSOR)
   return {
     [listing.items]: views.flatMap(view => view[listing.items]),
     next: next.every(isFinished) ? null : next.join(CURSOR_SEPARATOR),
-    ...(silent.length > 0 && { silent }),
+    ...(unresponsive.length > 0 && { unresponsive }),
   }
 }
 
 function isFinished(cursor: string | undefined): boolean {
-  return cursor === '' || cursor === SILENT_CURSOR
+  return cursor === '' || cursor === UNRESPONSIVE_CURSOR
 }

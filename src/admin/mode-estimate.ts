@@ -8,8 +8,8 @@ interface Evidence extends SwitchCheck {
   readonly mode: SubscriptionMode
   readonly to: SubscriptionMode
   readonly isSwitching: boolean
-  readonly load: Omit<ModeLoadView, 'nodeId' | 'silent'>
-  readonly missing: Pick<ModeEstimateView, 'silent' | 'outdated' | 'down'>
+  readonly load: Omit<ModeLoadView, 'nodeId' | 'unresponsive'>
+  readonly missing: Pick<ModeEstimateView, 'unresponsive' | 'outdated' | 'down'>
 }
 
 export type SwitchEstimate = Omit<ModeEstimateView, 'nodeId' | 'refusal'> & Pick<SwitchCheck, 'refusal'>

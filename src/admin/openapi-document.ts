@@ -1,17 +1,16 @@
 import type { Operation } from '../schemas/admin/operation.ts'
 import type { JsonSchema, LazySchema } from './lazy-schema.ts'
-import { pathsOf, routeSchemaOf } from './route-schemas.ts'
+import { routeSchemaOf } from './route-schemas.ts'
 
 /** Version of the API, not of the software. */
 const API_VERSION = '1'
 
 export function openApiDocument(operations: readonly Operation[], requiresToken: boolean): object {
   const paths: Record<string, Record<string, object>> = {}
-  for (const operation of operations)
-    for (const path of pathsOf(operation)) {
-      const methods = (paths[path.replace(/:(\w+)/g, '{$1}')] ??= {})
-      methods[operation.method.toLowerCase()] = describe(operation, path)
-    }
+  for (const operation of operations) {
+    const methods = (paths[operation.path.replace(/:(\w+)/g, '{$1}')] ??= {})
+    methods[operation.method.toLowerCase()] = describe(operation)
+  }
   return {
     openapi: '3.0.3',
     info: {
@@ -25,12 +24,11 @@ export function openApiDocument(operations: readonly Operation[], requiresToken:
   }
 }
 
-function describe(operation: Operation, path: string): object {
+function describe(operation: Operation): object {
   const { params, querystring, body, response = { 200: undefined } } = routeSchemaOf(operation)
   const parameters = [...parametersIn('query', querystring?.json), ...parametersIn('path', params?.json)]
   return {
     summary: operation.summary,
-    deprecated: path === operation.formerPath || undefined,
     'x-role': operation.role,
     requestBody: body && { required: true, content: contentOf(body.json) },
     parameters: parameters.length === 0 ? undefined : parameters,

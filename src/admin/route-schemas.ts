@@ -3,7 +3,6 @@ import { z } from 'zod'
 import { errorSchema } from '../schemas/admin/common-schemas.ts'
 import type { Operation } from '../schemas/admin/operation.ts'
 import { LazySchema, type JsonSchema, type RouteSchema } from './lazy-schema.ts'
-import { schemaWithBoth } from './renamed-api.ts'
 
 /** Returns the JSON Schemas that validate, serialize and document an operation. */
 export function routeSchemaOf({ params, query, body, response, statuses = [200] }: Operation): RouteSchema {
@@ -21,13 +20,7 @@ export function routeSchemaOf({ params, query, body, response, statuses = [200] 
 }
 
 function lazy(schema: z.ZodType, io: 'input' | 'output'): LazySchema {
-  return new LazySchema(() =>
-    schemaWithBoth(z.toJSONSchema(schema, { target: 'openapi-3.0', io }) as JsonSchema),
-  )
-}
-
-export function pathsOf({ path, formerPath }: Operation): string[] {
-  return formerPath === undefined ? [path] : [formerPath, path]
+  return new LazySchema(() => z.toJSONSchema(schema, { target: 'openapi-3.0', io }) as JsonSchema)
 }
 
 /** Turns validation errors into one message that names the offending fields. `place` is body, querystring or params. */

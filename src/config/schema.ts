@@ -15,7 +15,7 @@ import { hooksSchema } from './hooks-schema.ts'
 import { limitsSchema } from './limits-schema.ts'
 import { host, path, port } from './listener-schema.ts'
 import { mqttSchema } from './mqtt-schema.ts'
-import { declaredQueueSchema } from '../schemas/queue-schema.ts'
+import { queueSchema } from '../schemas/queue-schema.ts'
 import {
   identifier,
   IDENTIFIER_EXPECTED,
@@ -309,7 +309,7 @@ export const configSchema = z.strictObject({
   }),
   queues: section({
     declared: z
-      .array(declaredQueueSchema)
+      .array(queueSchema)
       .default([])
       .describe(
         'durable queues to create if they do not exist; existing queues are not changed. As a flag or variable: [{name: orders, filters: [orders/#]}]',

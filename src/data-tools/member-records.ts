@@ -47,7 +47,8 @@ export async function readMember(context: ClusterContext, member: NodeId): Promi
   const replicas = copies && decodeReplicaRecord(copies)
   return {
     ...{ member, last, replicas, revision, isRunning: registered.length > 0 },
-    replicaHost: last?.isRetired === true ? undefined : (replicas?.standIn ?? replicas?.copies[0]?.nodeId),
+    replicaHost:
+      last?.isRetired === true ? undefined : (replicas?.promotedReplica ?? replicas?.replicas[0]?.nodeId),
     unchanged: [
       isAtRevision(keys.incarnation(member), entry?.modRevision ?? 0),
       isAtRevision(keys.replicaRecord(member), copies?.modRevision ?? 0),
@@ -67,10 +68,10 @@ export async function registerDirectory(
 ): Promise<Incarnation> {
   const nonce = newNonce(random)
   const [disk = ''] = dataDirId.split('.')
-  const { generation = 1, disks = [], standIn } = replicas ?? {}
+  const { generation = 1, disks = [], promotedReplica } = replicas ?? {}
   // If a replica was promoted, a new generation invalidates it. Otherwise the member's earlier data directories (`disks`) stay valid.
   const validDisks =
-    standIn === undefined
+    promotedReplica === undefined
       ? { generation, disks: withDisk(disks, disk) }
       : { generation: generation + 1, disks: [disk] }
   const incarnation = incarnationAt(epoch, revision)
@@ -83,7 +84,7 @@ export async function registerDirectory(
       {
         type: 'put',
         key: keys.replicaRecord(member),
-        value: encodeReplicaRecord({ nonce, epoch, ...validDisks, copies: [] }),
+        value: encodeReplicaRecord({ nonce, epoch, ...validDisks, replicas: [] }),
       },
     ],
     failure: [],

@@ -89,7 +89,7 @@ export class BrokerDirectory implements Feature {
   /** Returns the members that serve clients, with each worker separately. */
   memberIds(): readonly NodeId[] {
     return this.#broker.coordinator.members
-      .filter(({ standIn }) => standIn === undefined)
+      .filter(({ promotedReplica }) => promotedReplica === undefined)
       .map(({ nodeId }) => nodeId)
   }
 
@@ -129,7 +129,7 @@ export class BrokerDirectory implements Feature {
     const registered = withoutPending((await store.range(keys.members)).entries).flatMap(({ key, value }) => {
       const name = keys.parseMember(key)
       const member = name && decodeMember(name.nodeId, name.incarnation, value)
-      return member === undefined || member.standIn !== undefined ? [] : member.nodeId
+      return member === undefined || member.promotedReplica !== undefined ? [] : member.nodeId
     })
     return [...new Set([...registered, ...this.#broker.coordinator.unseen.nodeIds])]
   }

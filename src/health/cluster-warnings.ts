@@ -13,7 +13,7 @@ interface Observations {
   /** The reports of the nodes that responded. For the others, only their member records in `cluster` are known. */
   readonly reports: readonly HealthReport[]
   /** The nodes and workers that were asked for a report and did not respond. */
-  readonly silent?: readonly string[]
+  readonly unresponsive?: readonly string[]
   readonly etcd?: ManagedEtcdStatus | undefined
   readonly connectors?: readonly ConnectorView[]
   /** The names of the queues that have messages and no consumer. */
@@ -39,7 +39,7 @@ export function clusterWarnings(observations: Observations): HealthWarning[] {
 }
 
 /** Combines equal findings of several nodes into one warning. */
-function nodeWarnings({ cluster, reports, silent = [] }: Observations): HealthWarning[] {
+function nodeWarnings({ cluster, reports, unresponsive = [] }: Observations): HealthWarning[] {
   const groups = new Map<string, { kind: WarningKind; detail: string; nodes: Set<string> }>()
   const add = (nodeId: string, kind: WarningKind, detail: string): void => {
     const key = `${kind} ${detail}`
@@ -54,15 +54,15 @@ function nodeWarnings({ cluster, reports, silent = [] }: Observations): HealthWa
       } else add(nodeId, knownKind(kind), detail)
     }
   const reporting = new Set(reports.map(({ nodeId }) => nodeId))
-  for (const { nodeId, health, isDiskStalled, damage, standIn } of cluster.members) {
+  for (const { nodeId, health, isDiskStalled, damage, promotedReplica } of cluster.members) {
     // A promoted replica shares the shortage of its host.
-    if (health !== null && standIn === undefined && !reporting.has(nodeId))
+    if (health !== null && promotedReplica === undefined && !reporting.has(nodeId))
       add(nodeId, isDiskStalled === true ? 'disk-stalled' : 'shortage', health)
     if (damage !== undefined) add(nodeId, 'data-damaged', `found ${damage}; check the disk`)
   }
   // A pending member has no links over which to ask its peers. It reports those that it cannot reach as `link-down`.
   const isSelfPending = cluster.members.some(member => member.nodeId === cluster.nodeId && member.isPending)
-  for (const nodeId of isSelfPending ? [] : silent) {
+  for (const nodeId of isSelfPending ? [] : unresponsive) {
     if (cluster.members.some(member => member.nodeId === nodeId && member.state === 'joining'))
       add(nodeId, 'not-ready', 'not ready (joining)')
     else add(nodeId, 'node-unresponsive', 'not responding (crashed, paused, overloaded or unreachable)')

@@ -29,7 +29,7 @@ export function reportOf(
 ): HealthReport {
   const { connections, sessions } = cluster.local
   const findings = [...checkFindings(checks), ...linkFindings(cluster), ...others]
-  const replica = cluster.members.find(({ self }) => self)?.copy
+  const replica = cluster.members.find(({ self }) => self)?.replica
   return { nodeId: cluster.nodeId, connections, sessions, findings, replica }
 }
 
@@ -54,7 +54,8 @@ export function checkFindings(checks: readonly Check[]): Finding[] {
 function linkFindings({ members }: ClusterView): Finding[] {
   const unlinked = members
     .filter(
-      ({ linkUp, self, state, standIn }) => !linkUp && !self && state !== 'joining' && standIn === undefined,
+      ({ linkUp, self, state, promotedReplica }) =>
+        !linkUp && !self && state !== 'joining' && promotedReplica === undefined,
     )
     .map(({ nodeId }) => nodeId)
   if (unlinked.length === 0 || members.some(({ self, state }) => self && state === 'joining')) return []

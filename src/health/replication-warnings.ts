@@ -5,18 +5,19 @@ import type { ClusterView } from './health-report.ts'
 import { warningOf } from './warning-kinds.ts'
 
 type Member = ClusterView['members'][number]
-type OfflineNode = NonNullable<ClusterView['gone']>[number]
+type OfflineNode = NonNullable<ClusterView['offline']>[number]
 
 /** Returns the warnings about nodes that are down, failovers and replicas. */
 export function replicationWarnings(cluster: ClusterView, reports: readonly HealthReport[]): HealthWarning[] {
-  const { members, gone = [], failedOver = [] } = cluster
+  const { members, offline = [], failedOver = [] } = cluster
   // Member records are not updated while etcd is unavailable, so a node's own report takes precedence.
   const reported = new Map(reports.map(({ nodeId, replica }) => [nodeId, replica]))
   // The workers of a node are promoted one after another.
-  const isFailingOver = ({ nodeId, isCopyAtHand }: OfflineNode): boolean =>
-    isCopyAtHand && members.some(member => member.nodeId === nodeId && member.standIn !== undefined)
+  const isFailingOver = ({ nodeId, isReplicaAvailable }: OfflineNode): boolean =>
+    isReplicaAvailable &&
+    members.some(member => member.nodeId === nodeId && member.promotedReplica !== undefined)
   return [
-    ...gone
+    ...offline
       .filter(node => !isFailingOver(node))
       .map(node => warningOf('node-down', [node.nodeId], offlineMessage(node, members))),
     ...failedOver.map(nodeId =>
@@ -30,47 +31,47 @@ export function replicationWarnings(cluster: ClusterView, reports: readonly Heal
     ...members
       .filter(({ isPending }) => isPending !== true)
       .flatMap(member =>
-        member.standIn === undefined
-          ? replicaWarnings(member.nodeId, reported.get(member.nodeId) ?? member.copy, cluster)
+        member.promotedReplica === undefined
+          ? replicaWarnings(member.nodeId, reported.get(member.nodeId) ?? member.replica, cluster)
           : failoverWarning(member),
       ),
   ]
 }
 
 function offlineMessage(
-  { nodeId, copyAt, isCopyAtHand, isWorker }: OfflineNode,
+  { nodeId, replicaHost, isReplicaAvailable, isWorker }: OfflineNode,
   members: readonly Member[],
 ): string {
   if (isWorker === true)
-    return `worker ${nodeId} is down: its sessions wait until it restarts${isCopyAtHand ? ` or fails over to ${copyAt}` : ''}; read the log of its node`
-  if (members.some(member => member.nodeId === nodeId && member.standIn === undefined))
-    return copyAt !== null && isCopyAtHand
-      ? `${nodeId} has rejoined empty: failover of its earlier sessions to ${copyAt} is pending`
-      : `${nodeId} has rejoined empty, and its earlier sessions are unavailable: ${copyAt === null ? 'if they are' : `start ${copyAt}, or if that is`} permanently lost, run grapevine nodes forget ${nodeId} --force`
-  if (copyAt === null)
+    return `worker ${nodeId} is down: its sessions wait until it restarts${isReplicaAvailable ? ` or fails over to ${replicaHost}` : ''}; read the log of its node`
+  if (members.some(member => member.nodeId === nodeId && member.promotedReplica === undefined))
+    return replicaHost !== null && isReplicaAvailable
+      ? `${nodeId} has rejoined empty: failover of its earlier sessions to ${replicaHost} is pending`
+      : `${nodeId} has rejoined empty, and its earlier sessions are unavailable: ${replicaHost === null ? 'if they are' : `start ${replicaHost}, or if that is`} permanently lost, run grapevine nodes forget ${nodeId} --force`
+  if (replicaHost === null)
     return `${nodeId} is down and has no in-sync replica: messages for its sessions are kept until it returns; if it is permanently lost, run grapevine nodes forget ${nodeId}`
-  return isCopyAtHand
-    ? `${nodeId} is down: failover to its in-sync replica on ${copyAt} begins unless it returns promptly`
-    : `${nodeId} is down, and so is its replica host ${copyAt}: start one of them`
+  return isReplicaAvailable
+    ? `${nodeId} is down: failover to its in-sync replica on ${replicaHost} begins unless it returns promptly`
+    : `${nodeId} is down, and so is its replica host ${replicaHost}: start one of them`
 }
 
-function failoverWarning({ nodeId, standIn, load }: Member): HealthWarning {
+function failoverWarning({ nodeId, promotedReplica, load }: Member): HealthWarning {
   const left = load === null ? '' : `, ${counted(load.sessions, 'session')} left to migrate`
   return warningOf(
     'failover',
     [nodeId],
-    `failover of ${nodeId} in progress: its replica was promoted on ${standIn}${left}`,
+    `failover of ${nodeId} in progress: its replica was promoted on ${promotedReplica}${left}`,
   )
 }
 
 function replicaWarnings(
   nodeId: string,
-  copy: Member['copy'],
-  { members, gone = [], failedOver = [] }: ClusterView,
+  replica: Member['replica'],
+  { members, offline = [], failedOver = [] }: ClusterView,
 ): HealthWarning[] {
-  if (copy === undefined) return []
-  const { at, behindSinceMs, isAwaited } = copy
-  if (behindSinceMs === null) return underReplicatedWarnings(nodeId, copy)
+  if (replica === undefined) return []
+  const { at, behindSinceMs, isAwaited } = replica
+  if (behindSinceMs === null) return underReplicatedWarnings(nodeId, replica)
   if (isAwaited === true) {
     const until =
       at === null ? 'a node on another machine hosts its replica' : `its replica on ${at} has caught up`
@@ -78,7 +79,7 @@ function replicaWarnings(
     return [{ ...warningOf('replica-lagging', [nodeId], message), severity: 'critical' }]
   }
   // A cluster of one node cannot have a replica.
-  if (members.length + gone.length + failedOver.length === 1) return []
+  if (members.length + offline.length + failedOver.length === 1) return []
   const message = `${nodeId} has had no in-sync replica since ${dateTime(behindSinceMs)} UTC, so its sessions are stored only on its own disk: ${lagCause(at, members)}`
   return [warningOf('replica-lagging', [nodeId], message)]
 }
@@ -92,7 +93,7 @@ function lagCause(host: string | null, members: readonly Member[]): string {
 
 function underReplicatedWarnings(
   nodeId: string,
-  { replicas = [] }: NonNullable<Member['copy']>,
+  { replicas = [] }: NonNullable<Member['replica']>,
 ): HealthWarning[] {
   return replicas.flatMap(({ at, behindSinceMs }) => {
     if (behindSinceMs === null) return []

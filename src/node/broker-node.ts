@@ -114,7 +114,7 @@ export class BrokerNode implements NodeStatusSource {
     const replicaMetrics =
       ports.replication?.isReplicated === true
         ? ownReplicaMetrics(
-            () => this.copy,
+            () => this.replica,
             () => this.#replicaManager?.lagMs ?? 0,
             ports.replication.replicaCount,
           )
@@ -137,16 +137,16 @@ export class BrokerNode implements NodeStatusSource {
     await this.#loadFeatures('restore')
     const { interestLoaded } = await loadJournals(this.parts, this.#ports, this.#options, whenPromoted)
     this.retainedReplication.restore()
-    const { standIn } = this.#options
-    if (standIn !== undefined) this.coordinator.leadership.resign()
+    const { promotedReplica } = this.#options
+    if (promotedReplica !== undefined) this.coordinator.leadership.resign()
     await this.#loadFeatures('join')
     const incarnation = await this.coordinator.join({
       ...describeMember(this.#ports, this.#options, addresses),
       retainedRole: this.retainedReplication.sharedIndex.role,
-      isPending: standIn === undefined && this.#holdsNothing ? true : undefined,
+      isPending: promotedReplica === undefined && this.#holdsNothing ? true : undefined,
     })
     await this.#replicaManager?.begin(incarnation)
-    if (standIn === undefined) this.diskWatchdog.start(error => this.#fail(error))
+    if (promotedReplica === undefined) this.diskWatchdog.start(error => this.#fail(error))
     await this.#loadFeatures('links')
     const { sessions } = this.mqtt
     const { claimed, current } = this.coordinator.epoch
@@ -159,8 +159,10 @@ export class BrokerNode implements NodeStatusSource {
       backgroundTurn: () => this.#ports.shedding?.backgroundTurn(),
     })
     // A promoted replica verifies the other passive sessions last, so that returning clients need not wait (PROTOCOL 16.6).
-    sessions.departures.isVerifying = standIn !== undefined
-    await this.#verify(sessions.unclaimed().filter(({ isPassive }) => standIn === undefined || !isPassive))
+    sessions.departures.isVerifying = promotedReplica !== undefined
+    await this.#verify(
+      sessions.unclaimed().filter(({ isPassive }) => promotedReplica === undefined || !isPassive),
+    )
     const staged = sessions.arrivals.staged()
     const tokens = await this.coordinator.ownership.verifyStaged(staged)
     for (const { clientId } of staged) sessions.settleStaged(clientId, tokens.get(clientId))
@@ -175,14 +177,14 @@ export class BrokerNode implements NodeStatusSource {
     this.#membersChanged(this.coordinator.members)
     this.coordinator.ownership.resumeMigrations()
     // A promoted replica's sessions are about to leave, so they are not worth converting.
-    if (standIn === undefined) this.#journalUpgrade = upgradeJournal(this.#ports, sessions.arrivals)
+    if (promotedReplica === undefined) this.#journalUpgrade = upgradeJournal(this.#ports, sessions.arrivals)
     for (const feature of this.#lifecycles) feature.start?.(() => this.#serveWhenSynchronized())
     this.#serveWhenSynchronized()
     this.#loadReports = clock.repeat(LOAD_INTERVAL_MS, () => {
       this.#reportLoad()
       sessions.tails.endAbandoned((id, token) => this.coordinator.knownNodes.hasLostDataOf(id, token))
     })
-    if (standIn === undefined) return
+    if (promotedReplica === undefined) return
     // Report the load now, so that the number of sessions the promoted replica has to migrate is visible at once.
     this.#reportLoad()
     await this.#verify({
@@ -231,7 +233,7 @@ export class BrokerNode implements NodeStatusSource {
   }
 
   /** Status of this node's replica; undefined if the node is not replicated or has not joined yet. */
-  get copy(): MemberReplica | undefined {
+  get replica(): MemberReplica | undefined {
     return this.#replicaManager?.status
   }
 
@@ -254,7 +256,7 @@ export class BrokerNode implements NodeStatusSource {
         storeRefusal: this.#ports.storeRefusal.reason,
         storeError: this.#storeError ?? this.diskWatchdog.stall,
         shortage: this.#ports.room.shortage,
-        copy: this.copy,
+        replica: this.replica,
       }),
       this.control.readiness(),
       ...this.#lifecycles.flatMap(feature => feature.readiness?.() ?? []),
@@ -263,7 +265,7 @@ export class BrokerNode implements NodeStatusSource {
   }
 
   clusterStatus(): ClusterStatus {
-    return describeCluster(this.parts, this.copy, this.#ports.transport, this.#options)
+    return describeCluster(this.parts, this.replica, this.#ports.transport, this.#options)
   }
 
   healthReport(): HealthReport {
@@ -279,7 +281,7 @@ export class BrokerNode implements NodeStatusSource {
   async prepareRestart(options: RestartOptions): Promise<boolean> {
     const { clock, replication, restartNotice } = this.#ports
     if (replication === undefined || restartNotice === undefined) return false
-    const node = { nodeId: this.#options.nodeId, control: this.control, replica: () => this.copy }
+    const node = { nodeId: this.#options.nodeId, control: this.control, replica: () => this.replica }
     return prepareRestart({ ...node, clock, replication, restartNotice }, options)
   }
 
@@ -415,7 +417,8 @@ export class BrokerNode implements NodeStatusSource {
       subscriptions: this.parts.localIndex.subscriptionCount,
     })
     this.coordinator.setHealth(this.#ports.room.shortage, this.diskWatchdog.stall)
-    if (this.#options.standIn === undefined) this.coordinator.setDamage(this.#ports.integrity.report.summary)
+    if (this.#options.promotedReplica === undefined)
+      this.coordinator.setDamage(this.#ports.integrity.report.summary)
     this.coordinator.setProgress(this.#phase === 'joining' ? this.retainedReplication.progress : undefined)
   }
 
@@ -442,10 +445,10 @@ export class BrokerNode implements NodeStatusSource {
     this.#phase = 'serving'
     this.retainedReplication.serve()
     void this.#ports.restartNotice?.withdraw()
-    if (this.#options.standIn === undefined) this.control.handover.start(() => this.#reportLoad())
-    if (this.#options.standIn === undefined) this.coordinator.presence.describe({ state: 'ready' })
+    if (this.#options.promotedReplica === undefined) this.control.handover.start(() => this.#reportLoad())
+    if (this.#options.promotedReplica === undefined) this.coordinator.presence.describe({ state: 'ready' })
     // A promoted replica must not change the subscriptions that the failed node reported to linked clusters.
-    if (this.#options.standIn === undefined) this.parts.links.start(this.mqtt)
+    if (this.#options.promotedReplica === undefined) this.parts.links.start(this.mqtt)
     this.forwarder.peers.startRouting()
     this.coordinator.serveWills(willPublisherOf(this, this.#options))
     this.mqtt.serve(this.#options.version)

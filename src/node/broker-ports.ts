@@ -113,9 +113,9 @@ export interface BrokerOptions {
    * Set if this broker is a promoted replica: the id of the member that hosts it until its sessions have migrated. A promoted replica
    * accepts no clients, never leads and does not synchronize retained messages.
    */
-  readonly standIn?: NodeId
-  /** With `standIn`: the host's `Member.machine`. */
-  readonly standInMachine?: NodeId | undefined
+  readonly promotedReplica?: NodeId
+  /** With `promotedReplica`: the host's `Member.machine`. */
+  readonly promotedReplicaMachine?: NodeId | undefined
   readonly coordination: NodeLeaseOptions &
     Pick<CoordinatorOptions, 'failoverAfterMs' | 'onOwnerLost' | 'memberHorizonMs' | 'storedWillBytesMax'> & {
       readonly store: 'embedded' | 'etcd'

@@ -12,14 +12,14 @@ import type { CoreParts } from './assembly/mqtt-parts.ts'
 export async function loadJournals(
   { coordinator, interest, localRouter, forwarder, mqtt, timeline, directory }: CoreParts & Features,
   ports: BrokerPorts,
-  { nodeId, standIn }: BrokerOptions,
+  { nodeId, promotedReplica }: BrokerOptions,
   whenPromoted: (() => Promise<void>) | undefined,
 ): Promise<{ readonly interestLoaded: Promise<void> }> {
   const { integrity } = ports
   /** Discards local data that a failover has made obsolete. A promoted replica throws REPLICA_SUPERSEDED instead. */
   const discardStaleData = async (): Promise<void> => {
     if (!(await coordinator.replication.isDiskStale())) return
-    if (standIn === undefined) return ports.cleanWillJournal.clear().then(() => ports.clearJournals())
+    if (promotedReplica === undefined) return ports.cleanWillJournal.clear().then(() => ports.clearJournals())
     throw new GrapevineError('REPLICA_SUPERSEDED', `the failover of ${nodeId} has continued on another node`)
   }
   let interestLoaded: Promise<void> | undefined
@@ -40,7 +40,7 @@ export async function loadJournals(
     mqtt.sessions.arrivals.outlived(await localRouter.restore())
     await forwarder.peers.restore(directory?.deletions.isObsolete)
     directory?.restored(storedAtMs)
-    await interest.gone.restore()
+    await interest.offline.restore()
     for (const id of delivered) localRouter.noteDelivered(id)
   } catch (error) {
     await integrity.noteLoadFailure(error)

@@ -23,7 +23,7 @@ export function queueMetrics(
     now(
       'messages_under_way',
       'Durable queue messages delivered to a consumer and not yet acknowledged.',
-      ({ underWay }) => underWay,
+      ({ inflight }) => inflight,
     ),
     now(
       'messages_parked',

@@ -22,6 +22,7 @@ export type QueueRecord = QueueDeclaration | Tombstone
 export const RESIZE_COUNTER = '#growth'
 
 const isPositive = where(isNumber, number => number > 0)
+/** Checks the stored keys, which `declarationFormat` maps to fields. */
 const isDeclaration = objectOf({
   name: isString,
   id: isString,

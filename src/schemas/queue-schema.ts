@@ -37,7 +37,7 @@ export const queueOptions = {
   inflightMax: integer(1, 32_767)
     .default(10)
     .describe('maximum messages in flight per consumer; at most half of its Receive Maximum'),
-  answerMs: milliseconds
+  ackTimeoutMs: milliseconds
     .default(60_000)
     .describe('time that a consumer has to acknowledge a message before its messages go to other consumers'),
   attemptsMax: integer(1, 1_000_000)
@@ -70,7 +70,6 @@ export const queueOptions = {
 }
 
 const name = queueName.describe('queue name; clients subscribe to $queue/NAME')
-const { answerMs: ackTimeoutMs, ...otherOptions } = queueOptions
 
 const deadLettersCheck = z.refine<{ deliveriesMax?: number | undefined; deadLetters?: string | undefined }>(
   ({ deliveriesMax, deadLetters }) => deliveriesMax === undefined || deadLetters !== undefined,
@@ -85,13 +84,8 @@ const namespaceCheck = z.refine<{ name: string; deadLetters?: string | undefined
   { path: ['deadLetters'], error: 'must belong to the same tenant as the queue' },
 )
 
-/** A queue as the cluster stores it, in which the acknowledgement timeout is named `answerMs`. */
+/** A queue's declaration, in the admin API or in `queues.declared`. */
 export const queueSchema = z.strictObject({ name, ...queueOptions }).check(deadLettersCheck, namespaceCheck)
-
-/** An item of `queues.declared`. */
-export const declaredQueueSchema = z
-  .strictObject({ name, ...otherOptions, ackTimeoutMs })
-  .check(deadLettersCheck, namespaceCheck)
 
 export const connectorName = z
   .string()

@@ -56,17 +56,6 @@ describe('createAdminServer', () => {
     })
   })
 
-  it('responds with the current and the former names of renamed fields', async () => {
-    const node = new FakeNode()
-    const gone = [{ nodeId: 'node-2', copyAt: 'node-0', isCopyAtHand: true }]
-    const status = { ...node.clusterStatus(), gone }
-    node.clusterStatus = () => status
-    assert.partialDeepStrictEqual(await json(`${(await start(node)).url}/api/v1/nodes`), {
-      offline: [{ replicaHost: 'node-0', isReplicaAvailable: true }],
-      gone,
-    })
-  })
-
   it('reads metrics at scrape time, separately for each node', async () => {
     const [one, two] = [new FakeNode(), new FakeNode()]
     const [first, second] = [await start(one), await start(two)]
@@ -118,7 +107,6 @@ describe('createAdminServer', () => {
       '/api/v1/queues/{name}',
       '/api/v1/queues/{name}/here',
       '/api/v1/queues/{name}/messages',
-      '/api/v1/queues/{name}/put-back',
       '/api/v1/queues/{name}/redrive',
       '/api/v1/queues/{name}/republish',
       '/api/v1/queues/{name}/resize',
@@ -140,8 +128,6 @@ describe('createAdminServer', () => {
       '/api/v1/stats',
       '/api/v1/stats/here',
       '/api/v1/status',
-      '/api/v1/story',
-      '/api/v1/story/here',
       '/api/v1/subscribers',
       '/api/v1/subscribers/here',
       '/api/v1/topics',
@@ -158,8 +144,6 @@ describe('createAdminServer', () => {
       '/api/v1/session': '?clientId=x',
       '/api/v1/history': '?clientId=x',
       '/api/v1/history/here': '?clientId=x',
-      '/api/v1/story': '?clientId=x',
-      '/api/v1/story/here': '?clientId=x',
       '/api/v1/subscribers': '?topic=a/b',
       '/api/v1/subscribers/here': '?topic=a/b',
       '/api/v1/explain': '?topic=a/b',

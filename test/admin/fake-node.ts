@@ -510,7 +510,7 @@ const emptyQueue: QueueStatus = {
   ...{ name: 'x', nodeId: 'node-0', oldestMs: undefined, messages: 0, bytes: 0, isRouted: true },
   ...{
     revision: 0,
-    underWay: 0,
+    inflight: 0,
     again: 0,
     parked: 0,
     consumers: [],

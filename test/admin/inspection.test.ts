@@ -55,7 +55,7 @@ describe('inspecting a cluster through the admin API', () => {
         ],
       )
       assert.deepEqual(
-        [view.topics[2]?.publisher, view.more, view.silent, view.outdated],
+        [view.topics[2]?.publisher, view.more, view.unresponsive, view.outdated],
         ['far', false, [], []],
       )
     })

@@ -75,8 +75,4 @@ describe('admin operations', () => {
       body: '{"maxAgeMs":null}',
     })
   })
-
-  it('are requested under their former path, which every release serves', () => {
-    assert.equal(requestOf(queueOps.republish, { name: 'q' }).url, '/api/v1/queues/q/put-back')
-  })
 })

@@ -41,18 +41,20 @@ describe('admin responses of a node with two workers', () => {
   it('name a slow worker on every page of the session list', async () => {
     members.of('edge.w1').serve(() => new Promise(() => undefined))
     const first = await get<SessionPageView>('/api/v1/sessions')
-    assert.deepEqual([first.sessions.length, first.silent], [1, ['edge.w1']])
+    assert.deepEqual([first.sessions.length, first.unresponsive], [1, ['edge.w1']])
     const last = await get<SessionPageView>(`/api/v1/sessions?next=${first.next}`)
-    assert.deepEqual([last.next, last.silent], [null, ['edge.w1']])
+    assert.deepEqual([last.next, last.unresponsive], [null, ['edge.w1']])
     assert.match(renderSessions(last, 0), /the list is incomplete: edge\.w1 did not respond/)
   })
 
   it('name a worker that fails after the first page', async () => {
     await start('edge.w1')
     const first = await get<SessionPageView>('/api/v1/sessions')
-    assert.deepEqual([first.sessions.length, first.silent], [2, undefined])
+    assert.deepEqual([first.sessions.length, first.unresponsive], [2, undefined])
     members.of('edge.w1').serve(() => Promise.reject(new Error('the worker has ended')))
-    assert.deepEqual((await get<SessionPageView>(`/api/v1/sessions?next=${first.next}`)).silent, ['edge.w1'])
+    assert.deepEqual((await get<SessionPageView>(`/api/v1/sessions?next=${first.next}`)).unresponsive, [
+      'edge.w1',
+    ])
   })
 
   it('return 404 for a session-list cursor that any one worker does not know, instead of omitting sessions', async () => {
@@ -64,22 +66,22 @@ describe('admin responses of a node with two workers', () => {
   it('name an unreachable worker in every merged response', async () => {
     for (const path of [
       'sessions/x',
-      'story?clientId=x',
+      'history?clientId=x',
       'topics',
       'stats',
       'queues',
       'refusals',
       'sorted-sessions',
     ])
-      assert.deepEqual((await get<StatsView>(`/api/v1/${path}`)).silent, ['edge.w1'], path)
+      assert.deepEqual((await get<StatsView>(`/api/v1/${path}`)).unresponsive, ['edge.w1'], path)
   })
 
   it('name an unreachable worker in the cluster and node status', async () => {
-    assert.deepEqual((await get<ClusterStatusView>('/cluster/status')).silent, ['edge.w1'])
+    assert.deepEqual((await get<ClusterStatusView>('/cluster/status')).unresponsive, ['edge.w1'])
     const status = await get<NodeStatusView>('/api/v1/status')
     assert.match(renderStatus(status, 0), /these counts are incomplete: edge\.w1 did not respond/)
     await start('edge.w1')
-    assert.equal((await get<NodeStatusView>('/api/v1/status')).cluster.silent, undefined)
+    assert.equal((await get<NodeStatusView>('/api/v1/status')).cluster.unresponsive, undefined)
   })
 
   it('report an unreachable worker as down in the metrics', async () => {

@@ -54,8 +54,8 @@ describe('the sorted session listing', function () {
     const source = new FakeNode()
     const status = {
       ...source.clusterStatus(),
-      members: members.slice(1).map(member => ({ ...member, standIn: 'node-0' })),
-      gone: [{ nodeId: 'node-2', copyAt: null, isCopyAtHand: false }],
+      members: members.slice(1).map(member => ({ ...member, promotedReplica: 'node-0' })),
+      offline: [{ nodeId: 'node-2', replicaHost: null, isReplicaAvailable: false }],
     }
     source.clusterStatus = () => status
     const server = await createAdminServer(adminOptions({ source, others: new FakeMembers().of('node-0') }))

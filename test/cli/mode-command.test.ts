@@ -8,7 +8,7 @@ import type { ModeStatus, PastSwitch, SwitchStatus } from '../../core/ports/subs
 import { adminOptions, FakeControl } from '../admin/fake-node.ts'
 import { runCli } from './run-cli.ts'
 
-const underWay: SwitchStatus = {
+const inflight: SwitchStatus = {
   from: 'gossip',
   to: 'etcd',
   phase: 'compare',
@@ -57,7 +57,7 @@ describe('grapevine mode', () => {
     current: undefined,
     last,
   })
-  const running: ModeStatus = { mode: 'gossip', epoch: 6, current: underWay, last: undefined }
+  const running: ModeStatus = { mode: 'gossip', epoch: 6, current: inflight, last: undefined }
 
   it('get: shows the mode, the progress of the current switch, and the last switch', async () => {
     control.statuses = [{ ...running, last: abortedSwitch }]
@@ -69,7 +69,7 @@ describe('grapevine mode', () => {
     )
     const { stdout } = await mode('--json')
     const status = JSON.parse(stdout) as ModeStatusView
-    assert.deepEqual(status.switch, underWay)
+    assert.deepEqual(status.switch, inflight)
     assert.equal(status.last?.reason, 'node-1 left during compare')
   })
 

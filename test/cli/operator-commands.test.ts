@@ -25,8 +25,8 @@ class OperatedNode extends FakeNode {
   readonly control: SteeredControl
   readonly routing = new FakeRouting()
   /** Overrides of member status fields, such as the replica or the zone, by node id. */
-  copies: Readonly<Record<string, Partial<MemberStatus>>> = {}
-  gone: ClusterStatus['gone']
+  overrides: Readonly<Record<string, Partial<MemberStatus>>> = {}
+  offline: ClusterStatus['offline']
   server: AdminServer | undefined
 
   constructor(nodeId: string) {
@@ -45,9 +45,9 @@ class OperatedNode extends FakeNode {
       nodeId: this.nodeId,
       members: [this, ...this.others].map(node => ({
         ...this.#describe(node),
-        ...this.copies[node.nodeId],
+        ...this.overrides[node.nodeId],
       })),
-      ...(this.gone === undefined ? {} : { gone: this.gone }),
+      ...(this.offline === undefined ? {} : { offline: this.offline }),
     }
   }
 
@@ -202,7 +202,9 @@ describe('operator commands', () => {
 
   for (const command of ['status', 'nodes']) {
     it(`${command}: shows zones, and nodes whose acknowledgements wait for a replica`, async () => {
-      first.copies = { 'node-0': { zone: 'east', copy: { at: 'node-1', behindSinceMs: 0, isAwaited: true } } }
+      first.overrides = {
+        'node-0': { zone: 'east', replica: { at: 'node-1', behindSinceMs: 0, isAwaited: true } },
+      }
       const said = await run(command)
       assert.match(said, /^NODE .* ZONE +REPLICA .*\nnode-0 \* .* east +node-1, lagging /m)
       assert.match(
@@ -215,7 +217,7 @@ describe('operator commands', () => {
       const inSync = { at: 'node-1', behindSinceMs: null }
       const withSecond = (at: string | null, behindSinceMs: number | null): Promise<string> => {
         const replicas = [inSync, { at, behindSinceMs }]
-        first.copies = { 'node-0': { copy: { ...inSync, hosts: ['node-1', 'node-2'], replicas } } }
+        first.overrides = { 'node-0': { replica: { ...inSync, hosts: ['node-1', 'node-2'], replicas } } }
         return run(command)
       }
       assert.match(await withSecond('node-2', null), / node-1,node-2 (?!.*in-sync)/s)
@@ -228,19 +230,19 @@ describe('operator commands', () => {
 
     it(`${command}: shows replica hosts, lag, failovers and offline nodes, but no replicas if replication is off`, async () => {
       assert.doesNotMatch(await run(command), /replica/i)
-      first.copies = { 'node-0': { copy: { at: 'node-1', behindSinceMs: null } } }
+      first.overrides = { 'node-0': { replica: { at: 'node-1', behindSinceMs: null } } }
       const well = await run(command)
       assert.match(well, /^NODE .* REPLICA .*\nnode-0 \* .* node-1 /m)
       assert.doesNotMatch(well, /in-sync|is down|failover/)
       const behindSinceMs = Date.UTC(2026, 0, 1)
-      first.copies = {
-        'node-0': { copy: { at: 'node-1', behindSinceMs } },
-        'node-1': { standIn: 'node-0', load: { connections: 0, sessions: 12 } },
+      first.overrides = {
+        'node-0': { replica: { at: 'node-1', behindSinceMs } },
+        'node-1': { promotedReplica: 'node-0', load: { connections: 0, sessions: 12 } },
       }
-      first.gone = [
-        { nodeId: 'node-2', copyAt: 'node-0', isCopyAtHand: true },
-        { nodeId: 'node-3', copyAt: 'node-4', isCopyAtHand: false },
-        { nodeId: 'node-5', copyAt: null, isCopyAtHand: false },
+      first.offline = [
+        { nodeId: 'node-2', replicaHost: 'node-0', isReplicaAvailable: true },
+        { nodeId: 'node-3', replicaHost: 'node-4', isReplicaAvailable: false },
+        { nodeId: 'node-5', replicaHost: null, isReplicaAvailable: false },
       ]
       const ill = await run(command)
       assert.match(ill, / node-1, lagging \d/)

@@ -34,7 +34,7 @@ describe('commands that achieve only part of their work', () => {
     }
   }
 
-  for (const action of ['redrive', 'republish', 'put-back'])
+  for (const action of ['redrive', 'republish'])
     it(`queues ${action} exits with 1 if it leaves messages behind, or misses a partition`, async () => {
       const [complete, partial, unreachable] = await Promise.all([
         run(queuesWith(1, 5), 'queues', action, 'dead'),

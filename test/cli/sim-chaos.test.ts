@@ -99,15 +99,12 @@ describe('the options of a simulated run', () => {
     users: false,
     'replication-factor': undefined,
     'in-sync-replicas-min': undefined,
-    copies: undefined,
-    'copies-min': undefined,
   } as const
 
   it('take the replication flags under their current and former names', () => {
     const run = runOf({ ...given, 'replication-factor': '3', 'in-sync-replicas-min': '2' })
-    assert.deepEqual([run.copies, run.copiesMin], [3, 2])
-    assert.deepEqual(runOf({ ...given, copies: '3', 'copies-min': '2' }), run)
-    assert.deepEqual([runOf(given).copies, runOf(given).copiesMin], [2, 1])
+    assert.deepEqual([run.replicationFactor, run.inSyncReplicasMin], [3, 2])
+    assert.deepEqual([runOf(given).replicationFactor, runOf(given).inSyncReplicasMin], [2, 1])
   })
 
   it('set the duration with --hours or --minutes, by default to one minute', () => {

@@ -10,7 +10,7 @@ interface Fault {
   readonly notReady?: 'a' | 'b'
   readonly b?: Partial<MemberStatus>
   readonly isReplicaUnreported?: boolean
-  readonly gone?: ClusterStatus['gone']
+  readonly offline?: ClusterStatus['offline']
   readonly etcd?: EtcdMemberStatus['state']
 }
 
@@ -21,7 +21,7 @@ function member(nodeId: string, self: boolean): MemberStatus {
   return {
     ...{ nodeId, self, incarnation: 1, state: 'ready', leader: false, linkUp: true, interestKnown: true },
     ...{ filters: 0, version: '1', mqttAddress: '', adminUrl: '', startedAtMs: 0, load: null },
-    ...{ suspended: false, health: null, accessDiffers: false, copy: IN_SYNC },
+    ...{ suspended: false, health: null, accessDiffers: false, replica: IN_SYNC },
   }
 }
 
@@ -47,8 +47,8 @@ describe('grapevine status --wait', function () {
       }
       source.clusterStatus = () => {
         const members = [member('a', nodeId === 'a'), { ...member('b', nodeId === 'b'), ...fault.b }]
-        if (fault.isReplicaUnreported && nodeId === 'a') Reflect.deleteProperty(members[1]!, 'copy')
-        return { ...base, nodeId, members, gone: fault.gone ?? [] }
+        if (fault.isReplicaUnreported && nodeId === 'a') Reflect.deleteProperty(members[1]!, 'replica')
+        return { ...base, nodeId, members, offline: fault.offline ?? [] }
       }
       const etcdStatus = () =>
         Promise.resolve({ members: [{ nodeId: 'b', url: '', state: fault.etcd ?? 'leader' }], warnings: [] })
@@ -77,10 +77,14 @@ describe('grapevine status --wait', function () {
     ['enough nodes', { b: { state: 'joining' } }, '--wait --nodes 2', '--wait'],
     ['another node to be ready', { notReady: 'b' }, '--wait failover', '--wait'],
     ['a dead node that is still a member', { b: { linkUp: false } }, '--wait failover', '--wait'],
-    ['a pending failover', { gone: [{ nodeId: 'c', copyAt: 'a', isCopyAtHand: true }] }, '--wait failover'],
-    ['a running failover', { b: { standIn: 'a' } }, '--wait failover'],
-    ['a replica', { b: { copy: LAGGING } }, '--wait healthy', '--wait failover'],
-    ['a second replica', { b: { copy: { ...IN_SYNC, replicas: [IN_SYNC, LAGGING] } } }, '--wait healthy'],
+    [
+      'a pending failover',
+      { offline: [{ nodeId: 'c', replicaHost: 'a', isReplicaAvailable: true }] },
+      '--wait failover',
+    ],
+    ['a running failover', { b: { promotedReplica: 'a' } }, '--wait failover'],
+    ['a replica', { b: { replica: LAGGING } }, '--wait healthy', '--wait failover'],
+    ['a second replica', { b: { replica: { ...IN_SYNC, replicas: [IN_SYNC, LAGGING] } } }, '--wait healthy'],
     ['the first report of a replica', { isReplicaUnreported: true }, '--wait healthy', '--wait failover'],
     ['an etcd voter', { etcd: 'learner' }, '--wait healthy', '--wait failover'],
   ]

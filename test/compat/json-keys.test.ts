@@ -1,5 +1,8 @@
 /** The literals in this file are what release 0.5.0 stores and sends. Renaming a field must not change them. */
 import assert from 'node:assert/strict'
+import { archiveWrites } from '../../coordination/members/former-members.ts'
+import { coordinationKeys } from '../../coordination/records/keys.ts'
+import { decodeReplicaRecord, encodeReplicaRecord } from '../../coordination/records/replica-record.ts'
 import { decodeMember, encodeMember } from '../../coordination/records/member-record.ts'
 import type { QueueDeclaration, QueueFrame } from '../../core/ports/queues.ts'
 import type { DepartureMark, SessionRecord, TailMark } from '../../core/ports/storage/session-journal.ts'
@@ -39,7 +42,7 @@ const queue: Required<Omit<QueueDeclaration, 'connector' | 'part'>> = {
   maxBytes: 1,
   maxAgeMs: 2,
   inflightMax: 3,
-  answerMs: 4,
+  ackTimeoutMs: 4,
   attemptsMax: 5,
   deliveriesMax: 6,
   ackTopics: true,
@@ -138,10 +141,30 @@ describe('the released JSON keys', () => {
 
   it('are kept in a member record', () => {
     const json = `{"peerId": "p", "addresses": [], "state": "ready", "version": "0.5.0", "mqttAddress": "m", "adminUrl": "u",
-      "startedAtMs": 1, "routedGrowth": 2}`
+      "startedAtMs": 1, "routedGrowth": 2, "wantsThreeCopies": true, "copy": {"at": "b"}, "standIn": "c"}`
     const { nodeId: _, incarnation: __, ...description } = decodeMember('a', 1, Buffer.from(json))!
-    assert.equal(description.routedResizeNumber, 2)
+    assert.partialDeepStrictEqual(description, {
+      routedResizeNumber: 2,
+      hasReplicationFactorThree: true,
+      replica: { at: 'b' },
+      promotedReplica: 'c',
+    })
     assertJson(encodeMember(description), json)
+  })
+
+  it('are kept in a replica record, and in the record of a former member', () => {
+    const json = `{"nonce": "n", "epoch": 1, "generation": 2, "disks": ["d"], "standIn": "b", "copies": [{"nodeId": "c", "name": "r"}]}`
+    const record = decodeReplicaRecord({ value: Buffer.from(json) })!
+    assert.deepEqual([record.promotedReplica, record.replicas], ['b', [{ nodeId: 'c', name: 'r' }]])
+    assertJson(encodeReplicaRecord(record), json)
+
+    const last = { incarnation: 3, isForgotten: true, protocolLevel: 4 }
+    const [put] = archiveWrites(coordinationKeys('test'), 'a', last, record)
+    assert.ok(put?.type === 'put')
+    assertJson(
+      put.value,
+      `{"incarnation": 3, "isForgotten": true, "protocolLevel": 4, "replicas": {"epoch": 1, "generation": 2, "disks": ["d"], "standIn": "b"}}`,
+    )
   })
 
   it('are kept in a frame for a queue consumer', () => {

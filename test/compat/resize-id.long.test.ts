@@ -9,7 +9,7 @@ import * as codec from '../../src/storage/session-record-codec.ts'
 import { releasedSoftware } from './released-software.ts'
 
 const queue: QueueDeclaration = {
-  ...{ name: 'jobs', id: 'q', filters: [], maxBytes: 100, inflightMax: 1, answerMs: 1, attemptsMax: 1 },
+  ...{ name: 'jobs', id: 'q', filters: [], maxBytes: 100, inflightMax: 1, ackTimeoutMs: 1, attemptsMax: 1 },
   ...{ partitions: 2, resizeNumber: 1, resizeId: 'r' },
 }
 
@@ -25,8 +25,8 @@ describe('Release 0.6.0, which does not know the id of a resize', function () {
     const { queueSetting } = await released<typeof setting>('src/queues/queue-setting.ts')
     const { updatedDeclaration } = await released<typeof update>('src/queues/queue-update.ts')
     const read = queueSetting.decode(setting.queueSetting.encode(queue), 'jobs') as QueueDeclaration
-    const written = queueSetting.encode(updatedDeclaration(read, { answerMs: 2 }) as QueueDeclaration)
-    assert.deepEqual(setting.queueSetting.decode(written, 'jobs'), { ...queue, answerMs: 2, revision: 1 })
+    const written = queueSetting.encode(updatedDeclaration(read, { ackTimeoutMs: 2 }) as QueueDeclaration)
+    assert.deepEqual(setting.queueSetting.decode(written, 'jobs'), { ...queue, ackTimeoutMs: 2, revision: 1 })
   })
 
   it('keeps it when it rewrites the session record of a partition', async () => {

@@ -35,7 +35,7 @@ describe('retained messages on real nodes that were offline for longer than reta
 
   async function start(id: string, program?: string): Promise<void> {
     const flags = {
-      ...{ 'node.id': id, 'mesh.host': '127.0.0.1', 'mesh.port': '0', 'sessions.copies': '1' },
+      ...{ 'node.id': id, 'mesh.host': '127.0.0.1', 'mesh.port': '0', 'sessions.replicationFactor': '1' },
       ...{ 'coordination.store': 'etcd', 'coordination.etcd.endpoints': etcd.url },
       ...{ 'retained.tombstoneTtlMs': String(TTL_MS), 'sessions.drainTimeoutMs': '0' },
     }

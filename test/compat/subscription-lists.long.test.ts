@@ -21,7 +21,7 @@ describe('subscriptions that release 114a1152 stored', function () {
       this.skip()
     }
     const software = await releasedSoftware((await readRelease('114a115')).commit)
-    lab = await ClusterLab.start(2, { sessions: { copies: 2, drainTimeoutMs: 0 } }, { software })
+    lab = await ClusterLab.start(2, { sessions: { replicationFactor: 2, drainTimeoutMs: 0 } }, { software })
   })
   after(() => lab?.close())
 

@@ -17,8 +17,8 @@ export class ConnectorStage extends Stage {
   readonly destination: SimDestination
   #publisher: SimClient | undefined
 
-  constructor(nodes: number, limits: SendLimits = SINK_LIMITS, copies = Math.min(nodes, 2)) {
-    super(copies, nodes)
+  constructor(nodes: number, limits: SendLimits = SINK_LIMITS, replicationFactor = Math.min(nodes, 2)) {
+    super(replicationFactor, nodes)
     this.destination = new SimDestination(this.world.clock, limits)
     this.world.connectors = {
       types: new Map([['sim', this.destination]]),

@@ -26,7 +26,7 @@ describe('The client id of a publisher that is connected to a node other than th
     Object.assign(stage.destination, { needsPublisher: true })
     await stage.start()
     const owner = stage.ownerOf('out')
-    const home = stage.world.nodes.find(node => node !== owner && node.broker?.copy?.at !== owner.nodeId)
+    const home = stage.world.nodes.find(node => node !== owner && node.broker?.replica?.at !== owner.nodeId)
     assert.ok(home)
     await stage.publisher(home)
     stage.world.conditions.block(home.nodeId, owner.nodeId)

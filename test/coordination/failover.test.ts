@@ -50,7 +50,7 @@ describe('replica records and failover', () => {
 
   const recorded = (): readonly string[] => {
     const entry = cluster.service.state.get('/grapevine/test/copies/a')
-    return ((entry && decodeReplicaRecord(entry))?.copies ?? []).map(({ name }) => name)
+    return ((entry && decodeReplicaRecord(entry))?.replicas ?? []).map(({ name }) => name)
   }
 
   it('treats a replica as possibly eligible for failover until the store confirms its removal from the replica record', async () => {
@@ -274,10 +274,10 @@ describe('replica records and failover', () => {
     held = [HELD]
     await cluster.advance(FAILURE_DETECTED_MS)
     assert.deepEqual(promotedNodes, ['a'])
-    const standIn = cluster.create('a', new SimDisk(HELD.disk))
-    await cluster.settled(standIn.join())
-    const { incarnation: last } = standIn.coordinator
-    await standIn.kill()
+    const promotedReplica = cluster.create('a', new SimDisk(HELD.disk))
+    await cluster.settled(promotedReplica.join())
+    const { incarnation: last } = promotedReplica.coordinator
+    await promotedReplica.kill()
     await cluster.advance(FAILURE_DETECTED_MS)
     assert.equal(await cluster.settled(b.coordinator.knownNodes.retire('a', last)), 'retired')
     await cluster.advance(200)
@@ -295,10 +295,10 @@ describe('replica records and failover', () => {
     const backup = cluster.backUp()
     held = [HELD]
     await cluster.advance(FAILURE_DETECTED_MS)
-    const standIn = cluster.create('a', new SimDisk(HELD.disk))
-    await cluster.settled(standIn.join())
-    const { incarnation: last } = standIn.coordinator
-    await standIn.kill()
+    const promotedReplica = cluster.create('a', new SimDisk(HELD.disk))
+    await cluster.settled(promotedReplica.join())
+    const { incarnation: last } = promotedReplica.coordinator
+    await promotedReplica.kill()
     await cluster.advance(FAILURE_DETECTED_MS)
     assert.equal(await cluster.settled(b.coordinator.knownNodes.retire('a', last)), 'retired')
     const newDisk = new SimDisk('new disk')
@@ -403,7 +403,7 @@ describe('a session whose node is down', () => {
     const again = cluster.create('a', diskOfA)
     again.sessions.held.expiryOf = () => 3600
     const incarnation = await cluster.settled(
-      again.coordinator.join({ ...again.description, state: 'draining', standIn: 'b' }),
+      again.coordinator.join({ ...again.description, state: 'draining', promotedReplica: 'b' }),
     )
     await cluster.advance(1500)
     const questions = b.coordinator.ownership.handoff.stats.asked

@@ -303,7 +303,7 @@ describe('SessionClaims', () => {
       const kept = [1, 2, 3, 4].map(number => rig.willOf('a', 100, `c${number}`))
       assert.deepEqual(kept, [1, 2, 'left out', 'left out'])
       assert.equal(a.claims.stats.willsLeftOut, 2)
-      assert.equal(a.logger.lines.filter(line => line.includes('keptWillBytesMax')).length, 1)
+      assert.equal(a.logger.lines.filter(line => line.includes('storedWillBytesMax')).length, 1)
     })
 
     it('is freed when wills are deleted or sessions are released', async () => {

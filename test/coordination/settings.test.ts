@@ -30,7 +30,7 @@ settingContract('queues', context => {
     filters: [],
     maxBytes: 1000,
     inflightMax: 1,
-    answerMs: 1000,
+    ackTimeoutMs: 1000,
     attemptsMax: 1,
     partitions: 2,
   }

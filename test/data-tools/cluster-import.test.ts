@@ -150,7 +150,7 @@ describe('importing a standalone node into a cluster', () => {
       filters: [],
       maxBytes: 1000,
       inflightMax: 1,
-      answerMs: 1000,
+      ackTimeoutMs: 1000,
       attemptsMax: 1,
     }
     const declaration = (id: string) => queueSetting.encode({ ...options, id })

@@ -49,7 +49,7 @@ describe('Prometheus with the configuration in deploy/, scraping three nodes und
       viewers: [`prometheus=${TOKEN}`],
     }
     const queues = { declared: [{ name: 'orders', filters: ['unused'] }] }
-    cluster = await LoadedCluster.start({}, { admin, sessions: { copies: 2 }, queues })
+    cluster = await LoadedCluster.start({}, { admin, sessions: { replicationFactor: 2 }, queues })
     await cluster.connectAll()
     await writeConfiguration()
     const { command, env } = debianTool(root, 'usr/bin/prometheus')

@@ -51,7 +51,7 @@ describe(`A cluster mixed with ${RELEASE} publishes every will and leaves no wil
           await eventually(async () =>
             assert.partialDeepStrictEqual(await cluster.node(1).ask('/cluster/status'), {
               leader: 'node-0',
-              members: [{ nodeId: 'node-1', copy: { at: 'node-2', behindSinceMs: null } }],
+              members: [{ nodeId: 'node-1', replica: { at: 'node-2', behindSinceMs: null } }],
             }),
           )
 

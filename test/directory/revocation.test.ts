@@ -35,10 +35,20 @@ class Scene {
     this.ann = `${prefix}ann`
   }
 
-  async start(copies: number, queues: readonly string[] = [], ann: UserRecord = {}): Promise<this> {
+  async start(
+    replicationFactor: number,
+    queues: readonly string[] = [],
+    ann: UserRecord = {},
+  ): Promise<this> {
     const { prefix } = this
-    const options = { filters: ['t/#'], maxBytes: 2 ** 30, inflightMax: 3, answerMs: 60_000, attemptsMax: 5 }
-    this.world = await ClusterWorld.start(copies, {
+    const options = {
+      filters: ['t/#'],
+      maxBytes: 2 ** 30,
+      inflightMax: 3,
+      ackTimeoutMs: 60_000,
+      attemptsMax: 5,
+    }
+    this.world = await ClusterWorld.start(replicationFactor, {
       users: { acls: [{ ...ABSTAIN, judge: (...request) => this.#acl.judge(...request) }] },
     })
     const passwordHash = PASSWORD_HASH

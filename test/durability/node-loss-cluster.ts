@@ -7,8 +7,8 @@ import { BrokerProcess } from '../support/broker-process.ts'
 
 interface Boot {
   readonly zone?: string
-  readonly copiesMin?: number
-  readonly standInAfterMs?: number
+  readonly inSyncReplicasMin?: number
+  readonly failoverAfterMs?: number
   readonly onStop?: 'drain' | 'keep'
   readonly autoSubscribe?: readonly { readonly filter: string }[]
   readonly heapMib?: number

@@ -12,7 +12,7 @@ const DEVICES = ['device-0', 'device-1', 'device-2', 'device-3']
 describe('A broker whose disk is behind its replica', function () {
   this.timeout(240_000)
   const { brokers, boot, connect, dataDir } = nodeLossCluster()
-  const settings = { standInAfterMs: 600_000, onStop: 'keep', leaseTtlMs: 6000 } as const
+  const settings = { failoverAfterMs: 600_000, onStop: 'keep', leaseTtlMs: 6000 } as const
   const broker = (id: string): BrokerProcess => brokers.get(id) as BrokerProcess
 
   async function publish(payload: string, id = 'a'): Promise<void> {
@@ -23,7 +23,7 @@ describe('A broker whose disk is behind its replica', function () {
 
   /** Queues `before` and `after` for offline sessions on `a`, and copies its data directory in between. */
   async function start(workers = 1): Promise<void> {
-    const bootOwner = (): Promise<void> => boot('a', { ...settings, copiesMin: 2, workers })
+    const bootOwner = (): Promise<void> => boot('a', { ...settings, inSyncReplicasMin: 2, workers })
     await Promise.all([boot('b', settings), bootOwner()])
     const devices = DEVICES.map(clientId => connect('a', { clientId, clean: true }))
     for (const device of devices) await device.subscribeAsync('t', { qos: 1 })

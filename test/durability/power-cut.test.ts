@@ -7,13 +7,13 @@ import { nodeLossCluster, connected } from './node-loss-cluster.ts'
 describe('A broker that restarts after a power loss, before failover begins', function () {
   this.timeout(120_000)
   const { brokers, boot, connect, dataDir } = nodeLossCluster()
-  const settings = { standInAfterMs: 600_000, copiesMin: 2 }
+  const settings = { failoverAfterMs: 600_000, inSyncReplicasMin: 2 }
 
   it('recovers from its replica the acknowledged messages that its own disk lost', async function () {
     if (process.platform !== 'linux') this.skip()
     const store = join(dataDir('a'), 'store')
     const run = join(dataDir('a'), 'machine-run')
-    await Promise.all([boot('b', { ...settings, copiesMin: 1 }), boot('a', settings)])
+    await Promise.all([boot('b', { ...settings, inSyncReplicasMin: 1 }), boot('a', settings)])
     await brokers.get('a')?.stop()
     assert.ok(!existsSync(run), 'a stop is no power cut')
     await cp(store, `${store}.synced`, { recursive: true })

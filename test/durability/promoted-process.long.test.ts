@@ -9,7 +9,7 @@ import type { BrokerProcess } from '../support/broker-process.ts'
 
 const SESSIONS = 5
 /** Long enough that a busy machine causes no failover. */
-const LEASE = { leaseTtlMs: 12_000, standInAfterMs: 12_000 }
+const LEASE = { leaseTtlMs: 12_000, failoverAfterMs: 12_000 }
 
 describe('The process of a promoted replica', function () {
   this.timeout(300_000)
@@ -75,7 +75,7 @@ describe('The process of a promoted replica', function () {
   ] as const)
     it(title, async () => {
       const isStale = earlier === 'crash'
-      const lease = { leaseTtlMs: 20_000, standInAfterMs: 20_000 }
+      const lease = { leaseTtlMs: 20_000, failoverAfterMs: 20_000 }
       await Promise.all([boot('a', lease), boot('b', lease)])
       const host = brokers.get('b')!
       const clones = () => readdir(join(dataDir('b'), 'copies/.preload'), { recursive: true }).catch(() => [])

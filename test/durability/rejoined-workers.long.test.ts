@@ -7,7 +7,7 @@ import { nodeLossCluster, connected } from './node-loss-cluster.ts'
 import { eventually, polling } from '../support/polling.ts'
 
 /** Long enough that a busy machine causes no failover. */
-const LEASE = { leaseTtlMs: 8000, standInAfterMs: 8000 }
+const LEASE = { leaseTtlMs: 8000, failoverAfterMs: 8000 }
 
 const { until } = polling({ intervalMs: 200 })
 
@@ -35,7 +35,9 @@ describe('A node with workers that is replaced during its failover', function ()
       await connected(client)
       await client.endAsync()
     }
-    await until(async () => (await status('b')).members.every(({ copy }) => copy?.behindSinceMs === null))
+    await until(async () =>
+      (await status('b')).members.every(({ replica }) => replica?.behindSinceMs === null),
+    )
     // Draining the only other node keeps the failover from completing.
     const drain = await fetch(`${brokers.get('b')?.adminUrl}/api/v1/drain`, {
       ...{ method: 'POST', headers: { 'content-type': 'application/json' } },
@@ -43,7 +45,10 @@ describe('A node with workers that is replaced during its failover', function ()
     })
     assert.equal(drain.status, 202)
     await loseNode('a')
-    await until(async () => (await status('b')).members.filter(({ standIn }) => standIn === 'b').length === 2)
+    await until(
+      async () =>
+        (await status('b')).members.filter(({ promotedReplica }) => promotedReplica === 'b').length === 2,
+    )
 
     await boot('a', { ...LEASE, workers: 2 })
     await until(async () => (await status('b')).members.map(({ nodeId }) => nodeId).join() === 'a,b')
@@ -67,7 +72,7 @@ describe('A node with workers that is replaced during its failover', function ()
     // The restore is refused until the leases of the workers of `a` have expired.
     const output = await eventually(() => run('restore', file, '--config', config, '--discard-replica'))
     assert.match(output, /: 8 sessions[^\n]*\n$/)
-    await Promise.all(['a', 'b'].map(id => boot(id, { ...LEASE, workers: 2, standInAfterMs: 600_000 })))
+    await Promise.all(['a', 'b'].map(id => boot(id, { ...LEASE, workers: 2, failoverAfterMs: 600_000 })))
     await assertSessions()
   })
 })

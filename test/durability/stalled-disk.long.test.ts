@@ -14,7 +14,7 @@ const DEVICES = ['device-0', 'device-1', 'device-2', 'device-3']
 describe('A broker whose fsync blocks', function () {
   this.timeout(240_000)
   const { brokers, boot, connect, dataDir } = nodeLossCluster()
-  const settings = { standInAfterMs: 600_000, leaseTtlMs: 10_000 }
+  const settings = { failoverAfterMs: 600_000, leaseTtlMs: 10_000 }
   const gate = (): string => `${dataDir('a')}.gate`
 
   before(function () {
@@ -27,7 +27,7 @@ describe('A broker whose fsync blocks', function () {
     await mkdir(dirname(library), { recursive: true })
     execFileSync('cc', ['-shared', '-fPIC', '-o', library, join(import.meta.dirname, 'blocking-fsync.c')])
     const env = { LD_PRELOAD: library, FSYNC_GATE: gate() }
-    await Promise.all([boot('b', settings), boot('a', { ...settings, copiesMin: 2, workers, env })])
+    await Promise.all([boot('b', settings), boot('a', { ...settings, inSyncReplicasMin: 2, workers, env })])
     for (const clientId of DEVICES) {
       const device = connect('a', { clientId, clean: true })
       await device.subscribeAsync('t', { qos: 1 })

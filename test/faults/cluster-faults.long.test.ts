@@ -248,7 +248,7 @@ describe('a cluster of three under load, without replication', function () {
   before(skipWithoutNetworkLab)
 
   beforeEach(async () => {
-    cluster = await LoadedCluster.start({}, { sessions: { copies: 1 } })
+    cluster = await LoadedCluster.start({}, { sessions: { replicationFactor: 1 } })
     await cluster.connectAll()
     await cluster.progress()
   })

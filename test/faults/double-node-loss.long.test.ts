@@ -71,7 +71,7 @@ describe('five brokers under load with a replication factor of 3', function () {
   async function inSyncHostsOf(nodeId: string): Promise<string[]> {
     const { body } = await cluster.lab.get(nodeId, '/api/v1/status')
     const { members } = (JSON.parse(body) as { cluster: ClusterStatusView }).cluster
-    const replicas = members.find(({ self }) => self)?.copy?.replicas ?? []
+    const replicas = members.find(({ self }) => self)?.replica?.replicas ?? []
     return replicas.flatMap(({ at, behindSinceMs }) => (at !== null && behindSinceMs === null ? [at] : []))
   }
 

@@ -87,7 +87,7 @@ describe('five brokers whose firewalls allow only the documented ports', functio
     const { body } = await cluster.lab.get(nodeId, '/api/v1/status')
     if (body === '') return []
     const { members } = (JSON.parse(body) as { cluster: ClusterStatusView }).cluster
-    const replicas = members.find(({ self }) => self)?.copy?.replicas ?? []
+    const replicas = members.find(({ self }) => self)?.replica?.replicas ?? []
     return replicas.flatMap(({ at, behindSinceMs }) => (at !== null && behindSinceMs === null ? [at] : []))
   }
 })

@@ -48,7 +48,7 @@ describe('a durable queue whose machine is permanently lost with its disk, repea
     lab = await ClusterLab.start(3, {
       coordination: { leaseTtlMs: 3000, renewIntervalMs: 600, leaseMarginMs: 500 },
       storage: { sync: 'always' },
-      sessions: { copies: 2 },
+      sessions: { replicationFactor: 2 },
       queues: { declared },
     })
   })

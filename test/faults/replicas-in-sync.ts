@@ -7,9 +7,9 @@ export async function replicasInSync(lab: ClusterLab, nodeIds: readonly string[]
   let seen = ''
   const count = async (): Promise<boolean> => {
     const inSync = await read('grapevine_store_copy_in_sync')
-    const standIns = await read('grapevine_stand_ins')
-    seen = `in sync: ${inSync.join()}; stand-ins: ${standIns.join()}`
-    return inSync.every(value => value === 1) && standIns.every(value => value === 0)
+    const promotedReplicas = await read('grapevine_stand_ins')
+    seen = `in sync: ${inSync.join()}; stand-ins: ${promotedReplicas.join()}`
+    return inSync.every(value => value === 1) && promotedReplicas.every(value => value === 0)
   }
   await lab.until('every broker has a copy that counts', count, 180_000).catch((error: unknown) => {
     throw new Error(seen, { cause: error })

@@ -150,7 +150,7 @@ describe('a cluster of three broker processes', function () {
     lab = await ClusterLab.start(3, {
       coordination: { leaseTtlMs: LEASE_TTL_MS, renewIntervalMs: 600, leaseMarginMs: 500 },
       storage: { sync: 'always' },
-      sessions: { copies: 1 },
+      sessions: { replicationFactor: 1 },
     })
     const watcher = await persist('n1', { clientId: 'watcher' })
     await watcher.subscribe('will/#')

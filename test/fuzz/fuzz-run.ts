@@ -25,7 +25,7 @@ export class FuzzRun {
   readonly #directory: string
   readonly #bystanders: Bystanders
   readonly #levels: readonly number[]
-  readonly #underWay = new Set<number>()
+  readonly #inflight = new Set<number>()
   #lastSeeds: readonly number[] = []
 
   private constructor(directory: string, broker: BrokerProcess, bystanders: Bystanders, atRest: number[]) {
@@ -57,9 +57,9 @@ export class FuzzRun {
     const worker = async (): Promise<void> => {
       while (isGoingOn(next)) {
         const seed = next++
-        this.#underWay.add(seed)
+        this.#inflight.add(seed)
         await fuzzConnection(this.broker.mqttPort, seed)
-        this.#underWay.delete(seed)
+        this.#inflight.delete(seed)
         this.#lastSeeds = [...this.#lastSeeds.slice(-2 * concurrency), seed]
         this.#assertRunning()
       }
@@ -99,7 +99,7 @@ export class FuzzRun {
   }
 
   #told(): string {
-    const seeds = [...this.#lastSeeds, ...this.#underWay].join(' ')
+    const seeds = [...this.#lastSeeds, ...this.#inflight].join(' ')
     return `one of the last seeds (${seeds}) did it:\n${this.broker.output}`
   }
 }

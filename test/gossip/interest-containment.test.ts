@@ -84,7 +84,7 @@ describe('InterestExchange, given forged, malformed or excessive input,', () => 
       assert.ok(c.transport.send('node-b', 'interest', encodeAbout('node-a', frame)))
     await world.advance(100)
     assert.deepEqual(b.seen('node-a'), ['mine'])
-    assert.equal(b.exchange.gone.stats.taken, 0)
+    assert.equal(b.exchange.offline.stats.taken, 0)
     assert.ok(a.transport.isUp('node-b'))
   })
 

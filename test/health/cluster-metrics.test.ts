@@ -25,7 +25,7 @@ describe('The metrics of a cluster with workers', function () {
   beforeEach(async () => (world = await ClusterWorld.start(2, { workers: 2 })))
 
   it('name an unconsumed queue beside a consumed one, also after its partitions have failed over', async () => {
-    const options = { maxBytes: 60_000, inflightMax: 10, answerMs: 10_000, attemptsMax: 5, partitions: 6 }
+    const options = { maxBytes: 60_000, inflightMax: 10, ackTimeoutMs: 10_000, attemptsMax: 5, partitions: 6 }
     for (const name of ['orders', 'mail'])
       void world.node('node-0').broker!.features.queues.declare({ ...options, name, filters: [name] })
     await world.clock.advance(3000)

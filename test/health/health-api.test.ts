@@ -138,16 +138,16 @@ describe('GET /api/v1/health', () => {
 
   it('reports a lagging replica that its node could not record in etcd', async () => {
     const [a, b] = [await start('a'), await start('b')]
-    a.members = [memberOf('a'), { ...memberOf('b'), copy: { at: 'a', behindSinceMs: null } }]
-    b.members = [memberOf('a'), { ...memberOf('b'), self: true, copy: { at: 'a', behindSinceMs: 1 } }]
+    a.members = [memberOf('a'), { ...memberOf('b'), replica: { at: 'a', behindSinceMs: null } }]
+    b.members = [memberOf('a'), { ...memberOf('b'), self: true, replica: { at: 'a', behindSinceMs: 1 } }]
     assert.deepEqual(await listed(), ['replica-lagging b'])
   })
 
   it('names a queue without a consumer, whichever worker owns it', async () => {
     const declared = () => ['mail', 'orders'].map(name => ({ name }) as QueueDeclaration)
-    const consumer = { clientId: 'c', nodeId: 'a', underWay: 0, isSilent: false, isReader: false }
+    const consumer = { clientId: 'c', nodeId: 'a', inflight: 0, isSilent: false, isReader: false }
     const owning = (name: string, consumers: QueueStatus['consumers']) => {
-      const counts = { messages: 1, bytes: 1, underWay: 0, again: 0, parked: 0, ...sumCounters([]) }
+      const counts = { messages: 1, bytes: 1, inflight: 0, again: 0, parked: 0, ...sumCounters([]) }
       const status = { ...counts, name, consumers, nodeId: 'a', oldestMs: 1, isRouted: true, revision: 0 }
       return { ...adminOptions({}).queues, declared, here: () => [status] }
     }

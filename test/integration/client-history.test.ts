@@ -15,9 +15,9 @@ describe('client history', function () {
   after(() => mesh.close())
 
   async function historyOf(clientId: string): Promise<string[]> {
-    const url = `${mesh.node(0).adminUrl}/api/v1/story?${new URLSearchParams({ clientId })}`
-    const { events, silent } = (await (await fetch(url)).json()) as ClientHistoryView
-    assert.deepEqual(silent, [])
+    const url = `${mesh.node(0).adminUrl}/api/v1/history?${new URLSearchParams({ clientId })}`
+    const { events, unresponsive } = (await (await fetch(url)).json()) as ClientHistoryView
+    assert.deepEqual(unresponsive, [])
     return events.map(({ nodeId, event, cause }) => `${nodeId} ${event}${cause === null ? '' : ` ${cause}`}`)
   }
 

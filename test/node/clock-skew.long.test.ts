@@ -37,7 +37,7 @@ describe('Clock skew:', () => {
       for (const role of ['failed node', 'replica host', 'third node'])
         it(`does not let the wills of a failover decide a status, on the ${role}`, async () => {
           const world = await ClusterWorld.start(2)
-          const host = world.node('node-1').broker?.copy?.at ?? assert.fail()
+          const host = world.node('node-1').broker?.replica?.at ?? assert.fail()
           const third = host === 'node-0' ? 'node-2' : 'node-0'
           setClock(world, { 'failed node': 'node-1', 'replica host': host }[role] ?? third, aheadMs)
           await world.clock.advance(3000)

@@ -80,7 +80,7 @@ describe('a pause of the whole cluster', () => {
   })
 
   it('does not time out a queue consumer', async () => {
-    const sizes = { maxBytes: 1_000_000, inflightMax: 10, answerMs: 30_000, attemptsMax: 1 }
+    const sizes = { maxBytes: 1_000_000, inflightMax: 10, ackTimeoutMs: 30_000, attemptsMax: 1 }
     world = await ClusterWorld.start(1, { nodes: 1, queues: [{ name: 'jobs', filters: ['job'], ...sizes }] })
     const client = await connect('node-0')
     client.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: '$queue/jobs', qos: 1 }] })
@@ -98,7 +98,7 @@ describe('a pause of the whole cluster', () => {
     await pauseAll()
     const [queue] = world.node('node-0').broker!.features.queues.here()
     assert.deepEqual(
-      queue?.consumers.map(({ underWay, isSilent }) => [underWay, isSilent]),
+      queue?.consumers.map(({ inflight, isSilent }) => [inflight, isSilent]),
       [[1, false]],
     )
   })

@@ -16,8 +16,8 @@ describe('A node that serves while stored sessions are still cold', function () 
   let backend: SimClient
 
   /** Leaves all sessions on node-0 and crashes it. Only the last device is connected at that time. */
-  async function fill(copies: number): Promise<void> {
-    world = await ClusterWorld.start(copies)
+  async function fill(replicationFactor: number): Promise<void> {
+    world = await ClusterWorld.start(replicationFactor)
     home = world.node('node-0')
     home.shouldRestart = false
     const others = Array.from({ length: LOADED_AT_START }, (_, i) => `a-${i}`)

@@ -18,7 +18,7 @@ const QUEUE = {
   filters: ['t'],
   maxBytes: 1_000_000,
   inflightMax: 10,
-  answerMs: 30_000,
+  ackTimeoutMs: 30_000,
   attemptsMax: 3,
 }
 
@@ -51,8 +51,8 @@ describe('Damaged rows', function () {
   let publisher: SimClient
 
   /** Queues messages for the offline clients `device` and `other` on the first node. */
-  async function start(copies: number, options: Partial<WorldOptions> = {}): Promise<void> {
-    world = await ClusterWorld.start(copies, options)
+  async function start(replicationFactor: number, options: Partial<WorldOptions> = {}): Promise<void> {
+    world = await ClusterWorld.start(replicationFactor, options)
     owner = world.node('node-0')
     device = await world.subscribe('device', 'node-0', 't')
     device.disconnect()
@@ -336,14 +336,14 @@ describe('Damaged rows', function () {
     })
   })
 
-  for (const [copies, lost] of [
+  for (const [replicationFactor, lost] of [
     [2, []],
     [1, [5, COUNT - 1]],
   ] as [number, number[]][]) {
-    const outcome = copies > 1 ? 'repairs' : 'skips'
+    const outcome = replicationFactor > 1 ? 'repairs' : 'skips'
 
     it(`${outcome} damaged and missing messages of a durable queue for a stream reader`, async () => {
-      await start(copies, { queues: [QUEUE] })
+      await start(replicationFactor, { queues: [QUEUE] })
       const rows = /^session\/[^/]*jobs[^/]*\/~*2\//
       const { disk } = world.nodes.find(node => [...node.disk.entries.keys()].some(key => rows.test(key)))!
       damage(disk, rows, COUNT - 1)

@@ -11,7 +11,7 @@ const QUEUE = {
   partitions: 6,
   maxBytes: 2 ** 20,
   inflightMax: 1,
-  answerMs: 1000,
+  ackTimeoutMs: 1000,
   attemptsMax: 1,
 }
 
@@ -26,7 +26,7 @@ describe('A dedicated index worker', () => {
 
   const broker = (nodeId: string) => world.node(nodeId).broker ?? assert.fail(`${nodeId} is down`)
   const holders = (): string[] => CLIENT_IDS.flatMap(clientId => world.holdersOf(clientId))
-  const replicaHosts = (): (string | undefined)[] => world.nodes.map(node => node.broker?.copy?.at)
+  const replicaHosts = (): (string | undefined)[] => world.nodes.map(node => node.broker?.replica?.at)
   const partitionsOn = (nodeId: string): number => broker(nodeId).features.queues.here().length
   const preferredOn = (machine: string): string[] =>
     CLIENT_IDS.map(clientId => `${machine}.w${preferredWorker(clientId, 3, 1)}`)

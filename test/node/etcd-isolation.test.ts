@@ -52,9 +52,9 @@ describe('A node without etcd', () => {
     await assertAllStayReady(15_000)
   })
 
-  for (const copies of [1, 2])
-    it(`stays ready during a general outage that begins and ends at different times, with replication factor ${copies}`, async () => {
-      world = await ClusterWorld.start(copies)
+  for (const replicationFactor of [1, 2])
+    it(`stays ready during a general outage that begins and ends at different times, with replication factor ${replicationFactor}`, async () => {
+      world = await ClusterWorld.start(replicationFactor)
       cut('node-0')
       await assertAllStayReady(1500)
       cut('node-1', 'node-2')
@@ -121,13 +121,13 @@ describe('A node without etcd', () => {
     assert.deepEqual(unready(), ['node-1', 'node-2'])
   })
 
-  for (const [copies, mode] of [
+  for (const [replicationFactor, mode] of [
     [1, 'gossip'],
     [2, 'gossip'],
     [2, 'etcd'],
   ] as const)
-    it(`keeps its connected devices, and lets the others resume on another node, with replication factor ${copies} in ${mode} mode`, async () => {
-      world = await ClusterWorld.start(copies, { mode })
+    it(`keeps its connected devices, and lets the others resume on another node, with replication factor ${replicationFactor} in ${mode} mode`, async () => {
+      world = await ClusterWorld.start(replicationFactor, { mode })
       const withWill = { willDelaySeconds: 0 }
       const clean = { ...withWill, cleanStart: true, expirySeconds: 0 }
       const connected = await world.subscribe('connected', 'node-0', 'cmd', withWill)

@@ -19,10 +19,10 @@ describe('a large broadcast to offline devices', function () {
   let backend: SimClient
 
   async function start(
-    copies: number,
+    replicationFactor: number,
     options: Parameters<typeof ClusterWorld.start>[1] = {},
   ): Promise<void> {
-    world = await ClusterWorld.start(copies, options)
+    world = await ClusterWorld.start(replicationFactor, options)
     const devices = DEVICES.map(id => world.client(id, 'node-0'))
     for (const device of devices) {
       device.subscribe({ filter: 'firmware', qos: 2, barrier: 'all' })

@@ -7,7 +7,7 @@ import { refusals } from '../../src/mqtt/publish-refusals.ts'
 import type { BrokerNode } from '../../src/node/broker-node.ts'
 import { ClusterWorld } from './support/cluster-world.ts'
 
-const QUEUE = { maxBytes: 2 ** 30, inflightMax: 10, answerMs: 4000, attemptsMax: 1 }
+const QUEUE = { maxBytes: 2 ** 30, inflightMax: 10, ackTimeoutMs: 4000, attemptsMax: 1 }
 /** Longer than `routing.acceptTimeoutMs`, and than the interval at which a node reports a shortage. */
 const SETTLE_MS = 6000
 
@@ -16,8 +16,8 @@ describe('a cluster with a node that is low on space and cannot hand its session
   let world: ClusterWorld
   let publisher: SimClient
 
-  async function start(options: Partial<WorldOptions> = {}, copies = 1): Promise<void> {
-    world = await ClusterWorld.start(copies, options)
+  async function start(options: Partial<WorldOptions> = {}, replicationFactor = 1): Promise<void> {
+    world = await ClusterWorld.start(replicationFactor, options)
     for (const { nodeId } of world.nodes) world.capacityOf(nodeId).level = 'tight'
     publisher = await world.connect('p', 'node-0')
   }
@@ -236,7 +236,7 @@ describe('a cluster with a node that is low on space and cannot hand its session
   it('loses nothing when a replica is promoted on the full node', async () => {
     await start({ nodes: 4 }, 2)
     const device = await offline('node-1')
-    const host = broker('node-1').copy!.at!
+    const host = broker('node-1').replica!.at!
     assert.notEqual(host, 'node-0')
     world.node('node-1').shouldRestart = false
     world.node('node-1').crash('killed')
@@ -250,7 +250,7 @@ describe('a cluster with a node that is low on space and cannot hand its session
 
   it('moves a replica off the full node, unless every other node is full too', async () => {
     await start({}, 2)
-    const replica = (): unknown[] => [broker('node-0').copy?.at, broker('node-0').copy?.behindSinceMs]
+    const replica = (): unknown[] => [broker('node-0').replica?.at, broker('node-0').replica?.behindSinceMs]
     assert.deepEqual(replica(), ['node-1', undefined])
     for (const nodeId of ['node-1', 'node-2']) {
       world.capacityOf(nodeId).level = 'low'
@@ -271,7 +271,7 @@ describe('a cluster with a node that is low on space and cannot hand its session
       await settle()
       world.capacityOf('node-1').level = host
       await settle()
-      hosts.push(broker('node-0').copy?.at)
+      hosts.push(broker('node-0').replica?.at)
     }
     assert.deepEqual(hosts, ['node-1', undefined, 'node-1'])
   })

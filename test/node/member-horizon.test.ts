@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { encodeIncarnation } from '../../coordination/records/incarnation-record.ts'
 import { encodeRecord, parseRecord } from '../../coordination/records/json-record.ts'
 import { coordinationKeys } from '../../coordination/records/keys.ts'
+import { encodeReplicaRecord } from '../../coordination/records/replica-record.ts'
 import { limits, NEVER_EXPIRES } from '../../core/limits.ts'
 import type { CoordinationOperation } from '../../core/ports/coordination-store.ts'
 import { STORE } from '../../sim/world/network-conditions.ts'
@@ -18,9 +19,9 @@ describe('The member horizon (PROTOCOL 7.5)', function () {
   let world: ClusterWorld
   let node: SimNode
 
-  async function start(copies: number, memberHorizonMs = HORIZON_MS): Promise<void> {
+  async function start(replicationFactor: number, memberHorizonMs = HORIZON_MS): Promise<void> {
     const retained = { retainedTombstoneTtlMs: HORIZON_MS }
-    world = await ClusterWorld.start(copies, { memberHorizonMs, retained })
+    world = await ClusterWorld.start(replicationFactor, { memberHorizonMs, retained })
     node = world.node('node-2')
     node.shouldRestart = false
   }
@@ -56,15 +57,15 @@ describe('The member horizon (PROTOCOL 7.5)', function () {
     partition: { begin: () => setPartition('block'), end: () => setPartition('unblock') },
   }
 
-  for (const [copies, absence] of [
+  for (const [replicationFactor, absence] of [
     [1, 'crash'],
     [1, 'pause'],
     [1, 'partition'],
     [2, 'crash'],
     [2, 'pause'],
   ] as const)
-    it(`lets a node with ${copies - 1} replicas return from a ${absence} after all horizons, without anything that has ended`, async () => {
-      await start(copies)
+    it(`lets a node with ${replicationFactor - 1} replicas return from a ${absence} after all horizons, without anything that has ended`, async () => {
+      await start(replicationFactor)
       const sink = await world.connect('sink', 'node-1')
       sink.subscribe({ filter: 'orders', qos: 2, barrier: 'all' })
       const device = await world.subscribe('device', 'node-2', 'commands')
@@ -105,7 +106,7 @@ describe('The member horizon (PROTOCOL 7.5)', function () {
       assert.deepEqual(world.receivedBy('reader'), [])
       assert.equal(world.receivedBy('sink').length, 1)
       assert.equal(survivor().coordinator.epoch.current, 1, 'the store does not count as restored')
-      assert.equal(survivor().coordinator.replication.records.wasFailedOver('node-2'), copies > 1)
+      assert.equal(survivor().coordinator.replication.records.wasFailedOver('node-2'), replicationFactor > 1)
       ;(await world.connect('sender', 'node-2')).publish('orders', 2)
       await world.clock.advance(500)
       assert.equal(world.receivedBy('sink').length, 2)
@@ -248,13 +249,16 @@ describe('The member horizon (PROTOCOL 7.5)', function () {
   it('removes what release 0.6.0 has left, except for the keys that fence a process of that release', async () => {
     await start(1)
     const mark = encodeRecord({ nonce: 'n', incarnation: 5, overUpTo: 5, isRetired: true, mindsCopies: true })
-    const record = { nonce: 'n', epoch: 1, generation: 1, disks: ['disk'], copies: [] }
+    const record = { nonce: 'n', epoch: 1, generation: 1, disks: ['disk'], replicas: [] }
     const put = (key: string, value: Uint8Array = new Uint8Array()) => ({ type: 'put', key, value }) as const
     for (const id of ['drained', 'failed'])
       await write(put(keys.incarnation(id), mark), put(keys.checkpoint(id)), put(keys.lost(id, 5, 'device')))
     await write(
-      put(keys.replicaRecord('drained'), encodeRecord(record)),
-      put(keys.replicaRecord('failed'), encodeRecord({ ...record, generation: 2, standIn: 'node-0' })),
+      put(keys.replicaRecord('drained'), encodeReplicaRecord(record)),
+      put(
+        keys.replicaRecord('failed'),
+        encodeReplicaRecord({ ...record, generation: 2, promotedReplica: 'node-0' }),
+      ),
       put(keys.dead('failed', 4), encodeRecord({ atMs: 0, drained: false })),
     )
     await world.clock.advance(2 * HORIZON_MS)

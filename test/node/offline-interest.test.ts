@@ -98,10 +98,10 @@ describe('The subscription interest of an offline node, as other nodes remember 
       .filter(({ clientId, isRetransmission }) => clientId === `sub of ${nodeId}` && !isRetransmission)
       .map(({ payload }) => payload)
 
-  const start = async (copies: number): Promise<void> => {
+  const start = async (replicationFactor: number): Promise<void> => {
     const latency = { baseMs: 0.2, jitterMs: 0.1, tailShare: 0, tailMs: 0, bytesPerMs: 100_000 }
     const gossip = { lost: 0, doubled: 0, delayMs: 1 }
-    world = new World({ seed: 1, nodes: 4, latency, gossip, copies, isDetailed: false })
+    world = new World({ seed: 1, nodes: 4, latency, gossip, replicationFactor, isDetailed: false })
     history = new History()
     nodes = world.nodes as unknown as typeof nodes
     for (const node of nodes) node.boot()
@@ -146,8 +146,8 @@ describe('The subscription interest of an offline node, as other nodes remember 
     await world.clock.advance(DEATH_MS)
     await restart(c)
     assert.deepEqual(at(c).parts.offlineNodes.unknown, [])
-    assert.equal(at(c).interest.gone.stats.taken, 1)
-    assert.equal(at(a).interest.gone.stats.given + at(b).interest.gone.stats.given, 1)
+    assert.equal(at(c).interest.offline.stats.taken, 1)
+    assert.equal(at(a).interest.offline.stats.given + at(b).interest.offline.stats.given, 1)
     await publish(c, 'wanted/exact', 'else/1', 'wanted/1/wild', 'wanted/late', 'wanted/1/other')
     assert.equal(outboxOf(c), 3)
     await restart(dead)
@@ -156,7 +156,7 @@ describe('The subscription interest of an offline node, as other nodes remember 
       arrived(dead).sort(),
       [1, 3, 4].map(sequence => payloadOf(`pub of ${c.nodeId}`, sequence)),
     )
-    assert.deepEqual(at(c).interest.gone.stats, { restored: 0, taken: 1, given: 0, corrupt: 0 })
+    assert.deepEqual(at(c).interest.offline.stats, { restored: 0, taken: 1, given: 0, corrupt: 0 })
   })
 
   it('is ignored if it is from an earlier incarnation: messages on any topic are spooled until the current interest is known', async () => {
@@ -330,7 +330,7 @@ describe('The subscription interest of an offline node, as other nodes remember 
     for (const key of keysOn(a).slice(1, 2)) a.disk.entries.get(key)?.fill(0xff, 12, 40)
     await restart(a)
     assert.deepEqual(at(a).parts.offlineNodes.unknown, [])
-    assert.deepEqual(at(a).interest.gone.stats, { restored: 0, taken: 1, given: 0, corrupt: 1 })
+    assert.deepEqual(at(a).interest.offline.stats, { restored: 0, taken: 1, given: 0, corrupt: 1 })
     assert.ok(b.broker !== undefined)
   })
 })

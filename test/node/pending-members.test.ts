@@ -36,8 +36,8 @@ function outboxesOf(world: ClusterWorld, nodeId: string): string[] {
   return queues.filter(({ outboxMessages }) => outboxMessages > 0).map(queue => queue.nodeId)
 }
 
-function warningsOn({ broker }: SimNode, silent: string[] = []): string[] {
-  const observations = { cluster: broker!.clusterStatus(), reports: [broker!.healthReport()], silent }
+function warningsOn({ broker }: SimNode, unresponsive: string[] = []): string[] {
+  const observations = { cluster: broker!.clusterStatus(), reports: [broker!.healthReport()], unresponsive }
   return clusterWarnings(observations).map(({ kind, message }) => `${kind}: ${message}`)
 }
 
@@ -93,7 +93,7 @@ describe('a new node that cannot reach the cluster', () => {
   })
 
   it('is expected back after a crash once it has served', async () => {
-    const { world, added, openFirewall } = await withUnreachableNode(undefined, { copies: 1 })
+    const { world, added, openFirewall } = await withUnreachableNode(undefined, { replicationFactor: 1 })
     openFirewall()
     await world.clock.advance(3000)
     added.shouldRestart = false
@@ -133,7 +133,10 @@ describe('a new node that cannot reach the cluster', () => {
     await world.clock.advance(5000)
     assert.equal(leader.broker!.control.drainStatus().state, 'drained')
     assert.equal(other.broker!.coordinator.leadership.leader, other.nodeId)
-    assert.deepEqual([leader.broker!.copy, other.broker!.copy], [{ at: other.nodeId }, { at: leader.nodeId }])
+    assert.deepEqual(
+      [leader.broker!.replica, other.broker!.replica],
+      [{ at: other.nodeId }, { at: leader.nodeId }],
+    )
   })
 
   it('does not keep the others from serving on peer leases', async () => {
@@ -167,7 +170,7 @@ describe('a new node that cannot reach the cluster', () => {
   })
 
   it('joins two minutes after the only member that it cannot reach has left', async () => {
-    const { world, added } = await withUnreachableNode(['node-0'], { copies: 1 })
+    const { world, added } = await withUnreachableNode(['node-0'], { replicationFactor: 1 })
     await world.clock.advance(15_000)
     world.node('node-0').shouldRestart = false
     world.node('node-0').restart()

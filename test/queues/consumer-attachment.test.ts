@@ -17,7 +17,7 @@ describe('ConsumerAttachment', () => {
           { credit, deliver: () => true } as never,
           { clock, partitions: { connect } } as never,
         )
-        const options = { inflightMax: 100, ackTopics: how === 'timed out', answerMs: 2000 }
+        const options = { inflightMax: 100, ackTopics: how === 'timed out', ackTimeoutMs: 2000 }
         attachment.setPartitions(
           ['remote', 'local'].map(id => ({ id, name: id, ...options }) as QueueDeclaration),
         )
@@ -73,7 +73,7 @@ describe('ConsumerAttachment', () => {
       { clock, partitions: { connect } } as never,
     )
     attachment.setPartitions([
-      { id: 'q', inflightMax: 3, ackTopics: true, answerMs: 2000 } as QueueDeclaration,
+      { id: 'q', inflightMax: 3, ackTopics: true, ackTimeoutMs: 2000 } as QueueDeclaration,
     ])
     for (const position of [0, 1]) share.deliver({ queueId: 'q', position, needsTopicAck: true } as Delivery)
     share.detached?.()

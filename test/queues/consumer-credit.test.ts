@@ -20,7 +20,7 @@ describe('A consumer that stays connected', function () {
     for (const partitions of [1, 2])
       it(`never holds more than inflightMax messages when ${name} (${partitions} partitions)`, async () => {
         const stage = await new Stage(1).boot()
-        const queue = await stage.declare({ inflightMax: 2, answerMs: 60_000, partitions })
+        const queue = await stage.declare({ inflightMax: 2, ackTimeoutMs: 60_000, partitions })
         const owner = stage.ownerOf(queue)
         const home = stage.otherThan(owner)
         await publish(stage, await connected(stage, 'p', home), queue, 12)

@@ -107,12 +107,12 @@ describe('dead letters of durable queues', function () {
       assert.equal((await take(subscriber)).payload.toString(), 'next')
     })
 
-  it('are republished (put-back) to their original topic after they were redriven and failed again', async () => {
+  it('are republished to their original topic after they were redriven and failed again', async () => {
     await create('d-dead')
     await create('d', { deadLetters: 'd-dead' })
     const consumer = await connect('$queue/d')
     await consumer.publishThrough('$queue/d/x', 'm', { qos: 1 })
-    for (const action of ['redrive', 'put-back']) {
+    for (const action of ['redrive', 'republish']) {
       await take(consumer, REJECT)
       await untilQueue('d-dead', ({ messages }) => messages === 1)
       await request('POST', `/d-dead/${action}`, {})
@@ -222,7 +222,7 @@ describe('a message that is moved out of a partition replaced by a resize', () =
     ['q@g', '$queue/q/x', '$queue/q@g/x'],
     ['q@g', 'x', '$queue/q@g/x'],
   ] as const)
-    it(`is republished (put-back) to ${republished} if it was published to ${topic} and dead-lettered by ${name}`, () => {
+    it(`is republished to ${republished} if it was published to ${topic} and dead-lettered by ${name}`, () => {
       const from = { name, id: 'id' }
       let message: Publication = { ...publication, topic }
       for (let resizes = 1; resizes <= 2; resizes++) {

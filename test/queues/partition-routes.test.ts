@@ -7,7 +7,7 @@ describe('A queue partition', function () {
   it('is reported as routed once all members have its routes, even if the first wait for them timed out', async () => {
     const latency = { baseMs: 0.2, jitterMs: 0.1, tailShare: 0, tailMs: 0, bytesPerMs: 100_000 }
     const gossip = { lost: 0, doubled: 0, delayMs: 1 }
-    const sizes = { maxBytes: 1_000_000, inflightMax: 10, answerMs: 30_000, attemptsMax: 5 }
+    const sizes = { maxBytes: 1_000_000, inflightMax: 10, ackTimeoutMs: 30_000, attemptsMax: 5 }
     const queues = [{ name: 'jobs', filters: ['jobs/#'], ...sizes }]
     const world = new World({ seed: 1, nodes: 2, latency, gossip, isDetailed: false, queues })
     let isLagging = true

@@ -116,7 +116,7 @@ describe('a durable queue with partitions', function () {
       const held: (number | undefined)[] = []
       for (let count = 0; count < 30; count++) {
         held.push((await consumer.take('publish')).messageId)
-        if (count % 10 === 9) assert((await statusOf(name)).underWay <= inflightMax)
+        if (count % 10 === 9) assert((await statusOf(name)).inflight <= inflightMax)
         // Two idle partitions may reserve one in-flight slot each, so waiting for `inflightMax` messages before acknowledging could hang.
         if (held.length === Math.max(1, inflightMax - 2)) done(consumer, held.shift())
       }
@@ -134,7 +134,7 @@ describe('a durable queue with partitions', function () {
     // The two idle partitions reserve one of the six in-flight slots each.
     for (let count = 0; count < 4; count++) await consumer.take('publish')
     await consumer.settle()
-    assert.equal((await statusOf(name)).underWay, 4)
+    assert.equal((await statusOf(name)).inflight, 4)
   })
 
   it('refuses publications to $queue/NAME only for partitions that are full', async () => {
@@ -183,7 +183,7 @@ describe('a durable queue with partitions', function () {
     const look = (await (await request('GET', `/api/v1/queues/${dead}/messages`)).json()) as QueueLookView
     assert.deepEqual(new Set(look.messages.map(({ payload }) => Number(payload))), new Set(numbers(12)))
     const back = (await (
-      await request('POST', `/api/v1/queues/${dead}/put-back`, {})
+      await request('POST', `/api/v1/queues/${dead}/republish`, {})
     ).json()) as RepublishView
     assert.equal(back.published, 12)
     for (let count = 0; count < 12; count++) done(consumer, (await consumer.take('publish')).messageId)
@@ -215,7 +215,7 @@ describe('a durable queue with partitions', function () {
       assert.equal(((await response.json()) as QueueView).partitions, after)
       assert.equal((await resize(5)).status, 409) // The old partitions have not been drained yet.
       const got = new Map<string, number[]>()
-      const underWay = new Set<string>()
+      const inflight = new Set<string>()
       const overlapping: string[] = []
       for (const node of [0, 1, 2]) {
         const consumer = await come(node, `c${node}`)
@@ -224,11 +224,11 @@ describe('a durable queue with partitions', function () {
           for (;;) {
             const { payload, messageId } = await consumer.take('publish')
             const [key = '', number] = payload.toString().split(' ')
-            if (underWay.has(key)) overlapping.push(key)
-            underWay.add(key)
+            if (inflight.has(key)) overlapping.push(key)
+            inflight.add(key)
             got.set(key, [...(got.get(key) ?? []), Number(number)])
             await delay(1)
-            underWay.delete(key)
+            inflight.delete(key)
             done(consumer, messageId)
           }
         })().catch(() => undefined) // `take` rejects when the consumer disconnects

@@ -22,7 +22,7 @@ describe('QueueRecords', () => {
 
   const settled = async <T>(call: Promise<T>): Promise<T> =>
     (await Promise.all([call, clock.advance(100)]))[0]
-  const options = { filters: [], maxBytes: 1000, inflightMax: 1, answerMs: 1000, attemptsMax: 1 }
+  const options = { filters: [], maxBytes: 1000, inflightMax: 1, ackTimeoutMs: 1000, attemptsMax: 1 }
   const declare = (partitions: number, name = 'jobs'): Promise<string> =>
     settled(records.declare({ ...options, name, partitions }))
 
@@ -88,8 +88,8 @@ describe('QueueRecords', () => {
 
     it('applies an update to the cached declaration', async () => {
       await lose(() => settled(records.resize('jobs', 3)))
-      await settled(records.update('jobs', current => ({ ...current, answerMs: 5, revision: 1 })))
-      assert.deepEqual([records.get('jobs')?.partitions, records.get('jobs')?.answerMs], [3, 5])
+      await settled(records.update('jobs', current => ({ ...current, ackTimeoutMs: 5, revision: 1 })))
+      assert.deepEqual([records.get('jobs')?.partitions, records.get('jobs')?.ackTimeoutMs], [3, 5])
     })
 
     it('deletes the cached queue, not its predecessor', async () => {

@@ -170,7 +170,7 @@ describe('a durable queue', function () {
     assert.deepEqual([letter.topic, letter.payload.toString()], [`${name}/x`, 'poison'])
   })
 
-  it('lists its first messages, and republishes dead letters with put-back', async () => {
+  it('lists its first messages, and republishes dead letters', async () => {
     const dead = await make()
     const name = await make({ deadLetters: dead })
     const publisher = await come(1, 'publisher')
@@ -189,7 +189,7 @@ describe('a durable queue', function () {
       ],
     )
     const back = (await (
-      await request('POST', `/api/v1/queues/${dead}/put-back`, {})
+      await request('POST', `/api/v1/queues/${dead}/republish`, {})
     ).json()) as RepublishView
     assert.equal(back.published, 2)
     assert.equal((await consumer.take('publish')).topic, `${name}/x`)
@@ -305,7 +305,7 @@ describe('a durable queue', function () {
       await untilQueue(`${name}@b`, ({ consumers }) => consumers.length === 0)
     })
 
-    it('republishes (put-back) the dead letters of a group to that group and no other', async () => {
+    it('republishes the dead letters of a group to that group and no other', async () => {
       const dead = await make()
       const name = await makeGroups({ deadLetters: dead })
       const [a, b] = [await come(0, 'a'), await come(1, 'b')]
@@ -316,7 +316,7 @@ describe('a durable queue', function () {
       await take(b)
       done(a, (await a.take('publish')).messageId, 0x99)
       await untilQueue(dead, ({ messages }) => messages === 1)
-      assert.equal((await request('POST', `/api/v1/queues/${dead}/put-back`, {})).status, 200)
+      assert.equal((await request('POST', `/api/v1/queues/${dead}/republish`, {})).status, 200)
       assert.equal(await take(a), `${name}/x work`)
       // A dead letter republished to group b would arrive before this message.
       await publisher.publishThrough(`${name}/x`, 'next', { qos: 1 })
@@ -360,14 +360,14 @@ describe('a durable queue', function () {
 
     for (const node of [0, 1])
       it(`completes messages on $ack in any order, and not on PUBACK, with ackTopics and a consumer on node ${node}`, async () => {
-        const name = await make({ ackTopics: true, answerMs: 2000 })
+        const name = await make({ ackTopics: true, ackTimeoutMs: 2000 })
         const consumer = await come(node, 'consumer')
         await consumer.subscribe(`$queue/${name}`, { qos: 1 })
         const publisher = await come(0, 'publisher')
         for (const number of [1, 2]) await publisher.publishThrough(`${name}/x`, `m${number}`, { qos: 1 })
         const [one, two] = await takeTwo(consumer)
         await consumer.settle()
-        assert.equal((await statusOf(name)).underWay, 2)
+        assert.equal((await statusOf(name)).inflight, 2)
         assert.equal(await say(consumer, name, 'ack', idOf(two), 2), 0)
         await untilQueue(name, ({ messages }) => messages === 1)
         // m1 times out although the later m2 was acknowledged.
@@ -510,8 +510,8 @@ describe('a durable queue', function () {
     assert.equal(again.dup, false)
   })
 
-  it('redelivers after answerMs, and reports the late consumer as unresponsive (isSilent) until it responds', async () => {
-    const name = await make({ answerMs: 1500, inflightMax: 1 })
+  it('redelivers after ackTimeoutMs, and reports the late consumer as unresponsive (isSilent) until it responds', async () => {
+    const name = await make({ ackTimeoutMs: 1500, inflightMax: 1 })
     const silent = await come(0, 'silent')
     await silent.subscribe(`$queue/${name}`, { qos: 1 })
     await (await come(0, 'publisher')).publishThrough(`${name}/x`, 'work', { qos: 1 })
@@ -547,11 +547,11 @@ describe('a durable queue', function () {
     await worker.subscribeAsync(`$queue/${name}`, { qos: 1 })
     for (let index = 0; index < 4; index++) {
       await polling({ intervalMs: 5 }).until(() => jobs.length > index)
-      assert.equal((await statusOf(name)).underWay, 1)
+      assert.equal((await statusOf(name)).inflight, 1)
       jobs[index]?.[index === 0 ? 'reject' : 'resolve']()
     }
     await untilQueue(name, ({ done: count, refused }) => count === 3 && refused === 1)
-    // MQTT.js waits half the keep-alive for PINGRESP, but reads no packets during a job, which may take the default `answerMs` of 60 s.
+    // MQTT.js waits half the keep-alive for PINGRESP, but reads no packets during a job, which may take the default `ackTimeoutMs` of 60 s.
     assert((options.keepalive ?? 0) / 2 >= 60)
   })
 

@@ -35,7 +35,7 @@ describe('A queue that a new node declares again after the coordination store wa
       // Every write raises the store's revision, and with it the tokens of later claims.
       if (isBusy) await stage.declare({ name: 'other' })
       for (let count = isBusy ? 100 : 0; count > 0; count--)
-        await stage.update('other', { answerMs: 1000 + count })
+        await stage.update('other', { ackTimeoutMs: 1000 + count })
       await stage.declare({ name: 'q', partitions: after })
       const publisher = await connected(stage, 'new', fresh)
       await publish(stage, publisher, 'q', 6)

@@ -92,7 +92,7 @@ describe('a message of a durable queue', function () {
     assert.deepEqual([...new Set(got.map(([payload]) => payload))], all)
   })
 
-  it('stays with its consumer beyond answerMs while that consumer is still acknowledging the messages of other partitions', async () => {
+  it('stays with its consumer beyond ackTimeoutMs while that consumer is still acknowledging the messages of other partitions', async () => {
     assert.deepEqual(await play('a slow consumer of several partitions'), { slow: 5, other: 4 })
   })
 

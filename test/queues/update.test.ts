@@ -53,9 +53,9 @@ describe('updating a durable queue on two real nodes', function () {
         'a/3',
         '--max-bytes',
         '2GiB',
-        '--answer-ms',
+        '--ack-timeout-ms',
         '1s',
-        '--answer-ms',
+        '--ack-timeout-ms',
         '5m',
       ],
       ...['--no-max-age-ms', '--no-dead-letters', '--ordered=no'],
@@ -63,7 +63,7 @@ describe('updating a durable queue on two real nodes', function () {
     assert.equal(code, 0, stderr)
     const { status, ...options } = JSON.parse(stdout) as QueueView
     assert.deepEqual(options, {
-      ...{ name: 'a', filters: ['a/2', 'a/3'], maxBytes: 2 ** 31, answerMs: 300_000, ackTimeoutMs: 300_000 },
+      ...{ name: 'a', filters: ['a/2', 'a/3'], maxBytes: 2 ** 31, ackTimeoutMs: 300_000 },
       ...{ partitions: 2, attemptsMax: 3, inflightMax: 10, ordered: false, ackTopics: false },
     })
     assert.deepEqual(
@@ -74,13 +74,9 @@ describe('updating a durable queue on two real nodes', function () {
     assert.equal((await show('a')).status?.messages, 3)
   })
 
-  it('accepts ackTimeoutMs and its former name, unless they conflict', async () => {
+  it('sets and validates ackTimeoutMs', async () => {
     await create('timeout', { ackTimeoutMs: 7000 })
-    assert.equal((await show('timeout')).answerMs, 7000)
-    assert.match(
-      await (await update('timeout', { ackTimeoutMs: 1, answerMs: 2 })).text(),
-      /conflicts with answerMs/,
-    )
+    assert.equal((await show('timeout')).ackTimeoutMs, 7000)
     assert.match(await (await update('timeout', { ackTimeoutMs: 0 })).text(), /ackTimeoutMs must be/)
     const { stdout } = await runCli([
       'queues',
@@ -94,7 +90,7 @@ describe('updating a durable queue on two real nodes', function () {
     ])
     assert.partialDeepStrictEqual(JSON.parse(stdout), {
       ackTimeoutMs: 9000,
-      status: { inflight: 0, underWay: 0 },
+      status: { inflight: 0 },
     })
   })
 

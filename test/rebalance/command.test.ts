@@ -119,7 +119,7 @@ describe('grapevine rebalance', function () {
     const nodes = [
       { nodeId: 'old', state: 'ready' },
       { nodeId: 'leaving', state: 'draining' },
-      { nodeId: 'failed', state: 'draining', standIn: 'old' },
+      { nodeId: 'failed', state: 'draining', promotedReplica: 'old' },
     ]
     const older = createServer(({ url }, response) => {
       const isKnown = url === '/api/v1/nodes'

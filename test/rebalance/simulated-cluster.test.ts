@@ -43,7 +43,7 @@ describe('rebalancing after an empty fourth node joins three loaded ones', funct
   async function begin(isSticky = false): Promise<void> {
     const latency = { baseMs: 0.2, jitterMs: 0.1, tailShare: 0, tailMs: 0, bytesPerMs: 100_000 }
     const gossip = { lost: 0, doubled: 0, delayMs: 1 }
-    world = new World({ seed: 1, nodes: 4, copies: 2, latency, gossip, isDetailed: false })
+    world = new World({ seed: 1, nodes: 4, replicationFactor: 2, latency, gossip, isDetailed: false })
     history = new History()
     interrupt = new AbortController()
     for (const nodeId of FULL) world.node(nodeId).boot()
@@ -189,7 +189,7 @@ describe('rebalancing after an empty fourth node joins three loaded ones', funct
 
   it('neither counts nor moves a durable queue', async () => {
     await begin()
-    const sizes = { maxBytes: 1_000_000, inflightMax: 10, answerMs: 30_000, attemptsMax: 5 }
+    const sizes = { maxBytes: 1_000_000, inflightMax: 10, ackTimeoutMs: 30_000, attemptsMax: 5 }
     await settle(brokerOf('node-0').features.queues.declare({ name: 'jobs', filters: ['jobs/#'], ...sizes }))
     await world.clock.advance(2000)
     const holder = (): string | undefined =>

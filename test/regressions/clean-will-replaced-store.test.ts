@@ -11,8 +11,8 @@ const RECOVERY_MS = 40_000
 describe("A clean session's will, if its node fails and the coordination store is replaced", () => {
   let world: ClusterWorld
 
-  async function connectDevice(copies: number, profile: Partial<ClientProfile> = {}) {
-    world = await ClusterWorld.start(copies)
+  async function connectDevice(replicationFactor: number, profile: Partial<ClientProfile> = {}) {
+    world = await ClusterWorld.start(replicationFactor)
     await world.subscribe('observer', 'node-1', '#')
     world.backUpStore()
     const device = await world.connect('device', 'node-0', { ...CLEAN, ...profile })
@@ -34,12 +34,12 @@ describe("A clean session's will, if its node fails and the coordination store i
     return world.receivedBy('observer').filter(payload => payload.startsWith('will:'))
   }
 
-  for (const copies of [1, 2])
+  for (const replicationFactor of [1, 2])
     for (const by of ['empty', 'backup'] as const) {
-      const variant = `replication factor ${copies}, ${by === 'empty' ? 'emptied' : 'restored'} store`
+      const variant = `replication factor ${replicationFactor}, ${by === 'empty' ? 'emptied' : 'restored'} store`
 
       it(`is published after a crash of the whole cluster (${variant})`, async () => {
-        await connectDevice(copies)
+        await connectDevice(replicationFactor)
         for (const { nodeId } of world.nodes) kill(nodeId)
         world.replaceStore(by)
         assert.deepEqual(await willsAfterRecovery(), [WILL])
@@ -47,7 +47,7 @@ describe("A clean session's will, if its node fails and the coordination store i
       })
 
       it(`is published if the node fails before it has rewritten the will (${variant})`, async () => {
-        await connectDevice(copies)
+        await connectDevice(replicationFactor)
         world.replaceStore(by)
         const { epoch } = brokerOf(world.node('node-0')).coordinator
         await advanceUntil(world, () => epoch.isSettling(0), 0.1)
@@ -59,7 +59,7 @@ describe("A clean session's will, if its node fails and the coordination store i
       })
 
       it(`is not repeated if the leader had published it (${variant})`, async () => {
-        await connectDevice(copies)
+        await connectDevice(replicationFactor)
         kill('node-0')
         await world.clock.advance(RECOVERY_MS)
         assert.deepEqual(world.receivedBy('observer'), [WILL])

@@ -22,7 +22,7 @@ describe("A pull of an offline node's interest", () => {
   let puller: InterestNode
 
   function setLastIncarnation(incarnation: number): void {
-    puller.exchange.gone.setGone(
+    puller.exchange.offline.setGone(
       new Map([[OFFLINE, { incarnation, rejoinSequence: undefined }]]),
       () => false,
     )
@@ -51,16 +51,16 @@ describe("A pull of an offline node's interest", () => {
     setLastIncarnation(summary.incarnation)
     await respond()
 
-    assert.equal(puller.exchange.gone.stats.taken, 1)
+    assert.equal(puller.exchange.offline.stats.taken, 1)
     assert.deepEqual(puller.index.match('some/topic'), [])
   })
 
   it('is abandoned if the node is retired before the response arrives', async () => {
     puller.index.clear(OFFLINE)
-    puller.exchange.gone.setGone(new Map(), () => false)
+    puller.exchange.offline.setGone(new Map(), () => false)
     await respond()
 
-    assert.ok(puller.exchange.gone.isEmpty)
+    assert.ok(puller.exchange.offline.isEmpty)
     assert.equal(puller.index.has(OFFLINE), false)
   })
 
@@ -69,6 +69,6 @@ describe("A pull of an offline node's interest", () => {
     await respond()
 
     assert.deepEqual(puller.index.match('some/topic'), [OFFLINE])
-    assert.ok(puller.exchange.gone.isEmpty)
+    assert.ok(puller.exchange.offline.isEmpty)
   })
 })

@@ -32,7 +32,7 @@ describe('A queue whose last resize is missing from a restored coordination stor
 
   /** Every write raises the store's revision, and with it the fencing tokens of later claims. */
   async function raiseTokens(stage: Stage): Promise<void> {
-    for (let count = 100; count > 0; count--) await stage.update('other', { answerMs: 1000 + count })
+    for (let count = 100; count > 0; count--) await stage.update('other', { ackTimeoutMs: 1000 + count })
   }
 
   async function consumedCount(stage: Stage, node: SimNode): Promise<number> {
@@ -130,7 +130,7 @@ describe('A queue whose last resize is missing from a restored coordination stor
     const [stale, ...others] = await startWithFirstNodeDown(stage)
     stage.world.backUpStore()
     await resizeAndPublish(stage, others[0])
-    await stage.update('q', { answerMs: 2000 })
+    await stage.update('q', { ackTimeoutMs: 2000 })
     await stage.pass(2)
     for (const node of others) stop(node)
 

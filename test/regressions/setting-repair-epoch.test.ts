@@ -6,7 +6,14 @@ import { compileRules } from '../../src/rules/pipeline/rule-set.ts'
 import { ClusterWorld } from '../node/support/cluster-world.ts'
 
 const rule = { name: 'drop', filters: ['x'], drop: true }
-const queue = { name: 'jobs', filters: [], maxBytes: 1000, inflightMax: 1, answerMs: 1000, attemptsMax: 1 }
+const queue = {
+  name: 'jobs',
+  filters: [],
+  maxBytes: 1000,
+  inflightMax: 1,
+  ackTimeoutMs: 1000,
+  attemptsMax: 1,
+}
 
 /** By the key that each change writes. */
 const changes: Record<string, (features: BrokerNode['features']) => unknown> = {

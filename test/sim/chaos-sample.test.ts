@@ -6,7 +6,7 @@ describe('A short chaos run', () => {
     this.timeout(600_000)
     const cluster = {
       nodes: 3,
-      copies: 2,
+      replicationFactor: 2,
       isRoaming: true,
       hasQueues: true,
       hasUsers: true,

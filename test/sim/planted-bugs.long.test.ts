@@ -182,7 +182,7 @@ const planted: readonly Planted[] = [
       nodes: 3,
       minutes: 0.5,
       isRoaming: false,
-      copies: 2,
+      replicationFactor: 2,
       hasMachineFaults: true,
       keptFaults: [fault],
     },

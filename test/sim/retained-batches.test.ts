@@ -85,7 +85,7 @@ describe('batches of retained messages', function () {
   })
 
   it('reach a third machine before the acknowledgement with a replication factor of 3', async () => {
-    stage = await new RetainedStage({ nodes: 4, copies: 3 }).boot()
+    stage = await new RetainedStage({ nodes: 4, replicationFactor: 3 }).boot()
     await stage.publish(0, 't', 'old')
     await stage.beginBatching()
     await stage.publish(0, 't', 'new')
@@ -94,7 +94,7 @@ describe('batches of retained messages', function () {
   })
 
   it('leave a large payload on three machines with a replication factor of 3', async () => {
-    const stage = await new RetainedStage({ nodes: 4, copies: 3 }).boot()
+    const stage = await new RetainedStage({ nodes: 4, replicationFactor: 3 }).boot()
     const storedCount = (): number =>
       stage.world.nodes.filter(({ broker }) => (broker?.mqtt.retained.byteCount ?? 0) > 5000).length
     await stage.beginBatching()

@@ -155,7 +155,7 @@ describe('a shared retained index', function () {
     })
 
     it('survives the loss of a machine, whose new second worker copies nothing', async () => {
-      const stage = await SharingStage.start({ copies: 2 })
+      const stage = await SharingStage.start({ replicationFactor: 2 })
       await stage.publishPending()
       for (const worker of [A0, A1]) stage.node(worker).loseMachine()
       await stage.untilRole('reader')

@@ -26,7 +26,7 @@ describe('A chaos run that settles before the deadline of a will', () => {
   }
 
   it('exempts and counts the will of a clean session that lost both its node and its store', async () => {
-    const world = await ClusterWorld.start(1, { nodes: 2, copies: 1 })
+    const world = await ClusterWorld.start(1, { nodes: 2, replicationFactor: 1 })
     const { clock, history, erasedWills } = world
     await world.subscribe('will-watch', 'node-0', 'w/+')
     await world.connect('device', 'node-1', { cleanStart: true, expirySeconds: 0, willDelaySeconds: 0 })

@@ -91,14 +91,17 @@ describe('a node with workers', function () {
       await client.subscribe(`to/c${index}`)
       await client.publishThrough('from/all', 'x')
     }
-    const { topics, silent } = await node.ask<TopicsView>('/api/v1/topics')
-    assert.deepEqual([topics.map(({ topic, count }) => [topic, count]), silent], [[['from/all', 40]], []])
+    const { topics, unresponsive } = await node.ask<TopicsView>('/api/v1/topics')
+    assert.deepEqual(
+      [topics.map(({ topic, count }) => [topic, count]), unresponsive],
+      [[['from/all', 40]], []],
+    )
     for (const name of names(10)) {
       const { contents } = await node.ask<SessionDetailsView>(`/api/v1/sessions/${name}`)
       assert.equal(contents?.subscriptions[0]?.filter, `to/${name}`)
     }
     const stats = await node.ask<StatsView>('/api/v1/stats')
-    assert.deepEqual([stats.nodes.map(({ nodeId }) => nodeId), stats.silent], [['edge'], []])
+    assert.deepEqual([stats.nodes.map(({ nodeId }) => nodeId), stats.unresponsive], [['edge'], []])
     const { members, fits } = await node.ask<ModeEstimateView>('/api/v1/mode/estimate')
     assert.deepEqual([members, fits], [2, true])
   })

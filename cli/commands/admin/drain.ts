@@ -33,7 +33,7 @@ export const drainCommand = defineCommand({
       ? await client.call(drainOps.cancel)
       : await drain(client, ratePerSecond, argv.force)
     printResult(argv, status, renderDrain)
-    if (argv.cancel && status.silent !== undefined) setExitCode(1)
+    if (argv.cancel && status.unresponsive !== undefined) setExitCode(1)
   },
 })
 

@@ -24,7 +24,7 @@ export const historyCommand = defineCommand({
   },
 })
 
-function render({ clientId, events, silent }: ClientHistoryView): string {
+function render({ clientId, events, unresponsive }: ClientHistoryView): string {
   const rows = itemTable(events, {
     UTC: ({ atMs }) => dateTime(atMs),
     NODE: ({ nodeId }) => nodeId,
@@ -35,7 +35,7 @@ function render({ clientId, events, silent }: ClientHistoryView): string {
   })
   const none = `no history for ${printableName(clientId)}: it has not connected recently, or the client id is misspelled`
   const lines = events.length === 0 ? [none] : rows
-  if (silent.length > 0)
-    lines.push('', `${silent.join(', ')} did not respond, so the history may be incomplete`)
+  if (unresponsive.length > 0)
+    lines.push('', `${unresponsive.join(', ')} did not respond, so the history may be incomplete`)
   return lines.join('\n')
 }

@@ -37,7 +37,7 @@ export const logLevelCommand = defineCommand({
       ? await collect((await fetchAdminNodes(client)).map(askMember))
       : [await ask(client)]
     printResult(argv, argv.all ? views : views[0], () => render(views))
-    for (const worker of views.flatMap(({ silent = [] }) => silent))
+    for (const worker of views.flatMap(({ unresponsive = [] }) => unresponsive))
       reportFailure(`${worker} did not respond; run the command again`)
   },
 })

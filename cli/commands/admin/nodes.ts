@@ -29,7 +29,9 @@ export const nodesCommand = defineCommand({
       const [view, health] = await Promise.all([client.call(clusterOps.nodes), fetchHealth(client)])
       const loads = new Map(health.nodes.map(({ nodeId, ...load }) => [nodeId, load]))
       const nodes = view.nodes.map(member =>
-        member.standIn === undefined ? { ...member, load: loads.get(member.nodeId) ?? member.load } : member,
+        member.promotedReplica === undefined
+          ? { ...member, load: loads.get(member.nodeId) ?? member.load }
+          : member,
       )
       printResult(argv, { ...view, nodes, warnings: health.warnings }, renderNodes)
     } else if (action === 'forget' && node !== undefined) {

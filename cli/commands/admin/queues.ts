@@ -27,7 +27,6 @@ export const queuesCommand = defineCommand({
       .positional('action', {
         type: 'string',
         choices: ['list', 'show', 'create', 'update', 'resize', 'redrive', 'republish', 'delete'],
-        coerce: (action: string) => (action === 'put-back' ? 'republish' : action),
         default: 'list',
       })
       .positional('name', { type: 'string', describe: 'queue name; consumers subscribe to $queue/NAME' })
@@ -47,7 +46,6 @@ export const queuesCommand = defineCommand({
       })
       .option('inflight-max', { ...TEXT, describe: 'maximum unacknowledged messages per consumer' })
       .option('ack-timeout-ms', { ...TEXT, describe: 'acknowledgement timeout, such as 30s' })
-      .option('answer-ms', { ...TEXT, hidden: true, conflicts: 'ack-timeout-ms' })
       .option('attempts-max', { ...TEXT, describe: 'attempts before a message is dead-lettered' })
       .option('deliveries-max', {
         ...TEXT,
@@ -148,7 +146,7 @@ function optionsOf(
     maxBytes: number('max-bytes', 'bytes'),
     maxAgeMs: number('max-age-ms', 'milliseconds'),
     inflightMax: number('inflight-max'),
-    answerMs: number('ack-timeout-ms', 'milliseconds') ?? number('answer-ms', 'milliseconds'),
+    ackTimeoutMs: number('ack-timeout-ms', 'milliseconds'),
     attemptsMax: number('attempts-max'),
     deliveriesMax: number('deliveries-max'),
     deadLetters: argv['dead-letters'] === false ? removed : argv['dead-letters'],

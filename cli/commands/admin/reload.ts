@@ -33,7 +33,7 @@ export const reloadCommand = defineCommand({
           `the configuration file is not reloaded on ${without.join(', ')}: there is none, or the node runs an older version`,
         )
     }
-    for (const worker of done.flatMap(({ silent = [] }) => silent))
+    for (const worker of done.flatMap(({ unresponsive = [] }) => unresponsive))
       reportFailure(`${worker} did not confirm the reload; check its log, and run the command again`)
   },
 })

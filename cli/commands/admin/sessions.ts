@@ -149,8 +149,8 @@ async function lookUp(
   try {
     const there = await clientOf(client, owner.nodeId)
     const found = await there.call(sessionOps.show, { clientId })
-    const isPartial = found.local === null && found.silent !== undefined
-    const remark = `details are missing: ${found.silent?.join(', ') ?? ''} did not respond; run the command again`
+    const isPartial = found.local === null && found.unresponsive !== undefined
+    const remark = `details are missing: ${found.unresponsive?.join(', ') ?? ''} did not respond; run the command again`
     return { details: found, remark: isPartial ? remark : undefined }
   } catch (error) {
     const remark =

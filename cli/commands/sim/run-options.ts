@@ -35,8 +35,6 @@ export const runOptions = {
     defaultDescription: '1',
     describe: 'with 2, acknowledgements wait while no replica is in sync',
   },
-  copies: { ...TEXT, hidden: true, conflicts: 'replication-factor' },
-  'copies-min': { ...TEXT, hidden: true, conflicts: 'in-sync-replicas-min' },
   queues: toggle('add a durable queue workload whose consumers acknowledge, reject, time out or crash'),
   connectors: toggle('add connectors whose destinations go down, time out and reject messages'),
   retained: toggle(
@@ -75,11 +73,11 @@ export const runOptions = {
 
 export function runOf(argv: InferredOptionTypes<typeof runOptions>): Omit<ChaosOptions, 'seed'> {
   const { nodes, minutes, hours, 'power-cuts': hasPowerCuts } = argv
-  const copies = argv['replication-factor'] ?? argv.copies ?? '2'
-  const copiesMin = argv['in-sync-replicas-min'] ?? argv['copies-min'] ?? '1'
+  const replicationFactor = argv['replication-factor'] ?? '2'
+  const inSyncReplicasMin = argv['in-sync-replicas-min'] ?? '1'
   if (minutes !== undefined && hours !== undefined)
     throw new UsageError('--minutes and --hours are mutually exclusive')
-  if (hasPowerCuts && copies === '1')
+  if (hasPowerCuts && replicationFactor === '1')
     throw new UsageError('--power-cuts needs --replication-factor 2: only a replica restores the lost writes')
   if (argv['disk-faults'] === 'only' && (hasPowerCuts || argv.operator || argv['machine-faults']))
     throw new UsageError(
@@ -100,8 +98,13 @@ export function runOf(argv: InferredOptionTypes<typeof runOptions>): Omit<ChaosO
         : 60 * wholeNumber('hours', hours, 1, 24),
     isRoaming: argv.clients === 'roaming',
     isOperated: argv.operator,
-    copies: wholeNumber('replication-factor', copies, 1, 3),
-    copiesMin: wholeNumber('in-sync-replicas-min', copiesMin, 1, Math.min(2, Number(copies))),
+    replicationFactor: wholeNumber('replication-factor', replicationFactor, 1, 3),
+    inSyncReplicasMin: wholeNumber(
+      'in-sync-replicas-min',
+      inSyncReplicasMin,
+      1,
+      Math.min(2, Number(replicationFactor)),
+    ),
     hasQueues: argv.queues,
     hasConnectors: argv.connectors,
     hasRetained: argv.retained,

@@ -49,6 +49,6 @@ export class MemberRoles {
 }
 
 function isFirstWorker(member: Member): boolean {
-  const hasIndex = member.retainedRole === undefined && member.standIn === undefined
+  const hasIndex = member.retainedRole === undefined && member.promotedReplica === undefined
   return hasIndex && workerNumberOf(member) === 0
 }

@@ -80,8 +80,8 @@ export class TopicQueries {
   #sourceAmong(peers: readonly Member[]): RetainedLink | undefined {
     const { transport, links } = this.#context
     const sources = peers.filter(
-      ({ nodeId, standIn, retainedRole }) =>
-        (standIn ?? retainedRole) === undefined && transport.isUp(nodeId),
+      ({ nodeId, promotedReplica, retainedRole }) =>
+        (promotedReplica ?? retainedRole) === undefined && transport.isUp(nodeId),
     )
     for (const nodeId of this.#unresponsive)
       if (!peers.some(peer => peer.nodeId === nodeId)) this.#unresponsive.delete(nodeId)

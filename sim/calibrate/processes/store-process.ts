@@ -22,11 +22,11 @@ let events = 0
 /** Writes keys for the requested time and returns how many were written. */
 async function puts(request: {
   prefix: string
-  underWay: number
+  inflight: number
   perTransaction: number
   forMs: number
 }): Promise<number> {
-  const { prefix, underWay, perTransaction, forMs } = request
+  const { prefix, inflight, perTransaction, forMs } = request
   const value = new Uint8Array(VALUE_BYTES)
   const endMs = performance.now() + forMs
   let started = 0
@@ -41,7 +41,7 @@ async function puts(request: {
       count += perTransaction
     }
   }
-  await Promise.all(Array.from({ length: underWay }, loop))
+  await Promise.all(Array.from({ length: inflight }, loop))
   return count
 }
 

@@ -19,7 +19,7 @@ export const damagedRow: MachineFault = {
   needsReplica: true,
   begin({ world, node, random, mayLoseData }) {
     const { name } = node
-    const host = world.nodes.find(other => other.name === node.broker?.copy?.at)
+    const host = world.nodes.find(other => other.name === node.broker?.replica?.at)
     const replica = host?.replicaDisks.of(name)
     if (host === undefined || replica === undefined || node.disk.hasRot || replica.hasRot) return undefined
     const isReplica = random.fraction() < 0.5
@@ -34,7 +34,7 @@ export const damagedRow: MachineFault = {
     const dueMs = world.clock.now() + REPAIR_MS
     const poll = world.clock.repeat(POLL_MS, () => {
       const isInUse =
-        host.replicaDisks.of(name) === replica && (node.broker?.copy?.at ?? host.name) === host.name
+        host.replicaDisks.of(name) === replica && (node.broker?.replica?.at ?? host.name) === host.name
       if (disk.hasRot && isInUse && hasGoodCopy()) {
         if (world.clock.now() < dueMs) return
         world.servedDamaged.push({ nodeId: node.nodeId, atMs: dueMs })

@@ -62,7 +62,7 @@ export async function clientControls(clientId, changed) {
 /** Renders a client's recent history on all nodes. @param {string} clientId */
 export async function clientHistory(clientId) {
   /** @type {ClientHistoryView} */
-  const { events, silent } = await ask(`api/v1/history?${new URLSearchParams({ clientId })}`)
+  const { events, unresponsive } = await ask(`api/v1/history?${new URLSearchParams({ clientId })}`)
   return [
     element('h3', {}, 'History'),
     events.length === 0
@@ -81,7 +81,7 @@ export async function clientHistory(clientId) {
               username === null ? '' : untrusted(username),
             ]),
         ),
-    missingData({ silent }, 'The history may be incomplete.'),
+    missingData({ unresponsive }, 'The history may be incomplete.'),
   ]
 }
 

@@ -62,11 +62,11 @@ async function fetchSession(clientId) {
   if (local !== null || owner?.live !== true || owner.nodeId === nodeId) return found
   /** @type {Promise<SessionDetailsView>} */
   const fromOwner = ask(path, { node: owner.nodeId })
-  return await fromOwner.catch(() => ({ ...found, silent: [owner.nodeId] }))
+  return await fromOwner.catch(() => ({ ...found, unresponsive: [owner.nodeId] }))
 }
 
 /** @param {SessionDetailsView} session @param {() => Promise<void>} refresh */
-function sessionParts({ clientId, owner, local, contents, connection, will, silent = [] }, refresh) {
+function sessionParts({ clientId, owner, local, contents, connection, will, unresponsive = [] }, refresh) {
   if (owner === null)
     return [element('p', {}, 'No session has that client id. It has ended or never existed.')]
   const expirySeconds = (local ?? owner).expiryIntervalSeconds
@@ -96,7 +96,8 @@ function sessionParts({ clientId, owner, local, contents, connection, will, sile
     ['expires', expirySeconds === 0 ? 'on disconnect' : expiry],
     ['messages dropped', amount(local?.dropped ?? NaN)],
   ])
-  if (local === null) return [summary, missingData({ silent }, 'Subscriptions and messages are missing.')]
+  if (local === null)
+    return [summary, missingData({ unresponsive }, 'Subscriptions and messages are missing.')]
   const { subscriptions = [], inflight = [], queued = [] } = contents ?? {}
   /** @param {string} text @param {() => Promise<void>} act */
   const control = (text, act) => operatorControls(button(text, () => void act().then(refresh)))

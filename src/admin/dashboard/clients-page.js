@@ -131,11 +131,11 @@ function queryAfter(last, query = {}) {
 }
 
 /** @param {SortedSessionsView} page */
-function positionText({ sessions, offset, total, silent, outdated }) {
+function positionText({ sessions, offset, total, unresponsive, outdated }) {
   if (sessions.length > 0)
     return `${amount(offset + 1)}–${amount(offset + sessions.length)} of ${counted(total, 'session')}`
   if (total > 0) return 'No more sessions.'
-  return silent.length + outdated.length === 0
+  return unresponsive.length + outdated.length === 0
     ? 'No sessions found.'
     : 'No match on the nodes that were searched.'
 }

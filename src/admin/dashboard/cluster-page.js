@@ -126,7 +126,7 @@ function warningText({ severity, message, connector, runbook }) {
 function withCurrentCounts({ cluster }, { nodes }) {
   const loads = new Map(nodes.map(load => [load.nodeId, load]))
   const members = cluster.members.map(member =>
-    member.standIn === undefined
+    member.promotedReplica === undefined
       ? { ...member, load: loads.get(member.nodeId) ?? (member.linkUp ? member.load : null) }
       : member,
   )
@@ -152,25 +152,28 @@ function summary(cluster, warnings, { history, nodes }, { mode, switch: current 
 }
 
 /** Counts each node once, whether it is running, down or failing over. @param {NodeStatusView['cluster']} cluster @param {HealthWarning[]} warnings */
-function readyNodes({ members, gone = [], failedOver = [] }, warnings) {
+function readyNodes({ members, offline = [], failedOver = [] }, warnings) {
   const unready = new Set(
     warnings.flatMap(({ kind, nodes }) => (NODE_STATES[kind]?.isReady === false ? nodes : [])),
   )
-  const running = members.filter(({ standIn }) => standIn === undefined)
+  const running = members.filter(({ promotedReplica }) => promotedReplica === undefined)
   const ready = running.filter(
     ({ nodeId, state, linkUp }) => state === 'ready' && linkUp && !unready.has(nodeId),
   ).length
   const nodeIds = new Set([...running.map(({ nodeId }) => nodeId), ...failedOver])
   // A failed member may be named NODE.wN for a worker, with a further .N after an earlier failover.
-  for (const { nodeId } of [...gone, ...members.filter(({ standIn }) => standIn !== undefined)])
+  for (const { nodeId } of [
+    ...offline,
+    ...members.filter(({ promotedReplica }) => promotedReplica !== undefined),
+  ])
     if (!nodeIds.has(nodeId.replace(/\.\d+$/, ''))) nodeIds.add(nodeId.replace(/\.w\d+(\.\d+)?$/, ''))
   return element('span', { class: ready < nodeIds.size && 'bad' }, `${ready} of ${nodeIds.size}`)
 }
 
 /** @param {NodeStatusView['cluster']} cluster @param {HealthWarning[]} warnings @param {StatsView} stats */
-function nodeTable({ members, gone = [], failedOver = [] }, warnings, stats) {
+function nodeTable({ members, offline = [], failedOver = [] }, warnings, stats) {
   const hasZones = members.some(({ zone }) => zone !== undefined)
-  const hasCopies = members.some(({ copy }) => copy !== undefined)
+  const hasCopies = members.some(({ replica }) => replica !== undefined)
   const headings = [
     'node',
     'state',
@@ -189,11 +192,13 @@ function nodeTable({ members, gone = [], failedOver = [] }, warnings, stats) {
   ]
   const rows = members.map(member => {
     const now =
-      member.standIn === undefined ? stats.nodes.find(({ nodeId }) => nodeId === member.nodeId) : undefined
+      member.promotedReplica === undefined
+        ? stats.nodes.find(({ nodeId }) => nodeId === member.nodeId)
+        : undefined
     return [
       element('span', {}, untrusted(member.nodeId), member.leader ? ' (leader)' : ''),
       condition(member, warnings),
-      member.standIn === undefined ? untrusted(member.mqttAddress) : '–',
+      member.promotedReplica === undefined ? untrusted(member.mqttAddress) : '–',
       member.load === null ? '–' : amount(member.load.connections),
       member.load === null ? '–' : amount(member.load.sessions),
       amount(now?.received ?? NaN),
@@ -204,9 +209,9 @@ function nodeTable({ members, gone = [], failedOver = [] }, warnings, stats) {
       ...(hasZones ? [untrusted(member.zone ?? '–')] : []),
       ...(hasCopies
         ? [
-            member.copy === undefined
+            member.replica === undefined
               ? '–'
-              : untrusted(member.copy.hosts?.join(', ') ?? member.copy.at ?? 'none'),
+              : untrusted(member.replica.hosts?.join(', ') ?? member.replica.at ?? 'none'),
             replicaLag(member),
           ]
         : []),
@@ -218,7 +223,7 @@ function nodeTable({ members, gone = [], failedOver = [] }, warnings, stats) {
       ),
     ]
   })
-  const downRows = Array.from(new Set([...gone.map(({ nodeId }) => nodeId), ...failedOver]), nodeId => [
+  const downRows = Array.from(new Set([...offline.map(({ nodeId }) => nodeId), ...failedOver]), nodeId => [
     untrusted(nodeId),
     element('span', { class: 'bad' }, failedOver.includes(nodeId) ? 'down, failed over' : 'down'),
     ...headings.slice(2).map(() => ''),
@@ -232,25 +237,25 @@ function loopDelay(ms) {
 }
 
 /** Renders how long a member's replica has been lagging. @param {NodeStatusView['cluster']['members'][number]} member */
-function replicaLag({ copy }) {
-  if (copy === undefined) return '–'
-  if (copy.behindSinceMs === null)
-    return copy.replicas?.some(({ behindSinceMs }) => behindSinceMs !== null) === true
+function replicaLag({ replica }) {
+  if (replica === undefined) return '–'
+  if (replica.behindSinceMs === null)
+    return replica.replicas?.some(({ behindSinceMs }) => behindSinceMs !== null) === true
       ? element('span', { class: 'warn' }, '1 of 2 in sync')
       : element('span', { class: 'good' }, 'in sync')
-  const lag = duration(Date.now() - copy.behindSinceMs)
-  if (copy.isAwaited === true) return element('span', { class: 'bad' }, `${lag}, acknowledgements blocked`)
+  const lag = duration(Date.now() - replica.behindSinceMs)
+  if (replica.isAwaited === true) return element('span', { class: 'bad' }, `${lag}, acknowledgements blocked`)
   return element('span', { class: 'warn' }, lag)
 }
 
 /** @param {NodeStatusView['cluster']['members'][number]} member @param {HealthWarning[]} warnings */
-function condition({ nodeId, state, interestKnown, standIn }, warnings) {
-  if (standIn !== undefined)
+function condition({ nodeId, state, interestKnown, promotedReplica }, warnings) {
+  if (promotedReplica !== undefined)
     return element(
       'span',
       { class: 'warn' },
       'failover in progress: replica promoted on ',
-      untrusted(standIn),
+      untrusted(promotedReplica),
     )
   const worst = warnings.find(({ kind, nodes }) => kind in NODE_STATES && nodes.includes(nodeId))
   if (worst !== undefined && (state === 'ready' || worst.severity === 'critical'))

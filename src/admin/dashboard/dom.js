@@ -100,15 +100,15 @@ export function facts(rows) {
 /**
  * Renders a notice naming the nodes whose data is missing. Returns an empty string if there are none.
  *
- * @param {{ silent?: readonly string[], outdated?: readonly string[] }} coverage
+ * @param {{ unresponsive?: readonly string[], outdated?: readonly string[] }} coverage
  * @param {string} consequence
  */
-export function missingData({ silent = [], outdated = [] }, consequence) {
-  if (silent.length + outdated.length === 0) return ''
+export function missingData({ unresponsive = [], outdated = [] }, consequence) {
+  if (unresponsive.length + outdated.length === 0) return ''
   return element(
     'p',
     { class: 'missing' },
-    silent.length === 0 ? '' : `No response from ${silent.join(', ')}. `,
+    unresponsive.length === 0 ? '' : `No response from ${unresponsive.join(', ')}. `,
     outdated.length === 0 ? '' : `An older version of Grapevine runs on ${outdated.join(', ')}. `,
     consequence,
   )

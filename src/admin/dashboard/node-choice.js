@@ -28,7 +28,9 @@ export class NodeChoice {
   /** @param {NodeStatusView} status */
   update({ cluster: { members, nodeId } }) {
     // Omit promoted replicas, which have no admin API.
-    const names = members.filter(({ standIn }) => standIn === undefined).map(member => member.nodeId)
+    const names = members
+      .filter(({ promotedReplica }) => promotedReplica === undefined)
+      .map(member => member.nodeId)
     if (names.join('\n') === this.#names.join('\n')) return
     this.#names = names
     const chosen = this.node ?? (this.#allText === undefined ? nodeId : undefined)

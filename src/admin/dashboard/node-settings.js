@@ -80,22 +80,22 @@ export function nodeSettings() {
 }
 
 /** @param {LogLevelView} view */
-function levelText({ level, untilMs, silent = [] }) {
+function levelText({ level, untilMs, unresponsive = [] }) {
   return [
     `logs at ${level}`,
     ...(untilMs === null ? [] : [' until ', moment(untilMs)]),
-    missingData({ silent }, 'Its level may differ.'),
+    missingData({ unresponsive }, 'Its level may differ.'),
   ]
 }
 
 /** @param {ReloadedView} view */
-function reloadText({ disconnected, applied = [], needsRestart = [], silent = [] }) {
+function reloadText({ disconnected, applied = [], needsRestart = [], unresponsive = [] }) {
   return [
     `Reloaded; ${counted(disconnected, 'client')} lost access. `,
     applied.length === 0 ? '' : `Applied ${applied.join(', ')}. `,
     needsRestart.length === 0
       ? ''
       : element('span', { class: 'warn' }, `A restart is needed for ${needsRestart.join(', ')}.`),
-    missingData({ silent }, 'Reload again.'),
+    missingData({ unresponsive }, 'Reload again.'),
   ]
 }

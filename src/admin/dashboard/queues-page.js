@@ -36,10 +36,10 @@ export function queuesPage(main) {
 
   async function update() {
     /** @type {QueuesView} */
-    const { queues, silent = [] } = await ask('api/v1/queues')
+    const { queues, unresponsive = [] } = await ask('api/v1/queues')
     deadLetterQueues = new Set(queues.map(({ deadLetters }) => deadLetters))
     list.replaceChildren(
-      missingData({ silent }, 'The counts may be incomplete.'),
+      missingData({ unresponsive }, 'The counts may be incomplete.'),
       queues.length === 0
         ? element('p', {}, 'No queues. A durable queue stores messages until a consumer acknowledges them.')
         : table(
@@ -60,12 +60,12 @@ export function queuesPage(main) {
       queue.isConnector === true ? element('span', { class: 'faint' }, ' (connector backlog)') : '',
     )
     if (status === null) return [link, '', '', '', '', '', '', 'unreachable']
-    const { messages, oldestMs, underWay, deadLetters, consumers, nodeId } = status
+    const { messages, oldestMs, inflight, deadLetters, consumers, nodeId } = status
     return [
       link,
       amount(messages),
       oldestMs === null ? '' : duration(oldestMs),
-      amount(underWay),
+      amount(inflight),
       rate(name, status.done),
       amount(deadLetters),
       amount(consumers.length),
@@ -107,12 +107,12 @@ export function queuesPage(main) {
         : table(
             'Partitions',
             ['partition', 'node', '#messages', 'oldest', '#in flight'],
-            (status?.partitions ?? []).map(({ partition, nodeId, messages: count, oldestMs, underWay }) => [
+            (status?.partitions ?? []).map(({ partition, nodeId, messages: count, oldestMs, inflight }) => [
               partition,
               nodeId,
               amount(count),
               oldestMs === null ? '' : duration(oldestMs),
-              amount(underWay),
+              amount(inflight),
             ]),
           ),
       (status?.consumers ?? []).length === 0
@@ -120,10 +120,10 @@ export function queuesPage(main) {
         : table(
             'Consumers',
             ['client', 'node', '#in flight', ''],
-            (status?.consumers ?? []).map(({ clientId, nodeId, underWay, isSilent, isReader }) => [
+            (status?.consumers ?? []).map(({ clientId, nodeId, inflight, isSilent, isReader }) => [
               untrusted(clientId),
               nodeId,
-              underWay,
+              inflight,
               isSilent ? 'unresponsive' : isReader ? 'read-only' : '',
             ]),
           ),

@@ -8,8 +8,8 @@ const PAGE_ROWS = 50
 /** Renders the subscribers of a topic on all nodes, a page at a time. @param {string} topic */
 export function subscriberList(topic) {
   const place = element('div', { 'aria-live': 'polite' })
-  /** @type {{ silent: string[], outdated: string[] }} */
-  const missing = { silent: [], outdated: [] }
+  /** @type {{ unresponsive: string[], outdated: string[] }} */
+  const missing = { unresponsive: [], outdated: [] }
 
   /** @param {string | null} from */
   async function showPage(from) {
@@ -22,7 +22,7 @@ export function subscriberList(topic) {
       /** @type {SubscribersView} */
       const page = await ask(`api/v1/subscribers?${query}`)
       found.push(...page.subscribers)
-      missing.silent = [...new Set([...missing.silent, ...(page.silent ?? [])])]
+      missing.unresponsive = [...new Set([...missing.unresponsive, ...(page.unresponsive ?? [])])]
       missing.outdated.push(...(page.outdated ?? []))
       next = page.next
     } while (next !== null && found.length < PAGE_ROWS && place.isConnected)

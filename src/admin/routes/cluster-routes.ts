@@ -25,8 +25,8 @@ export function addClusterRoutes(
 ): void {
   api.serve(clusterOps, {
     nodes() {
-      const { cluster, members, gone } = source.clusterStatus()
-      return { cluster, nodes: members, gone }
+      const { cluster, members, offline } = source.clusterStatus()
+      return { cluster, nodes: members, offline }
     },
     async forgetNode({ nodeId, force }) {
       const outcome = await control.forgetNode(nodeId, force)

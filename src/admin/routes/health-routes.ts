@@ -13,7 +13,7 @@ export function addHealthRoutes(api: AdminApi, ports: StatusPorts): void {
   api.serve(healthOps, {
     here: () => ownReport(ports),
     async show(_, { ask }) {
-      const [{ views: reports, silent }, connectors, unconsumed, etcd] = await Promise.all([
+      const [{ views: reports, unresponsive }, connectors, unconsumed, etcd] = await Promise.all([
         // Asks every node over the mesh, which does not need etcd.
         ask(healthOps.here, {}),
         surveyConnectors(ports.queues, ask),
@@ -26,12 +26,12 @@ export function addHealthRoutes(api: AdminApi, ports: StatusPorts): void {
         warnings: clusterWarnings({
           cluster,
           reports,
-          silent,
+          unresponsive,
           etcd,
           connectors: connectors.map(redactedView),
           unconsumed,
         }),
-        nodes: reports.filter(report => report.silent === undefined),
+        nodes: reports.filter(report => report.unresponsive === undefined),
       }
     },
   })

@@ -16,11 +16,11 @@ export function addHistoryRoutes(api: AdminApi, { stories }: NodePorts): void {
       const events = stories
         .historyOf(clientId)
         .map(({ atMs, event, count }) => ({ atMs, nodeId, ...viewOf(event, count) }))
-      return { clientId, events, silent: [] }
+      return { clientId, events, unresponsive: [] }
     },
     async show({ clientId }, { ask }) {
-      const { views, silent, outdated } = await ask(historyOps.here, { clientId })
-      return { clientId, events: mergeEvents(views), silent: [...silent, ...outdated] }
+      const { views, unresponsive, outdated } = await ask(historyOps.here, { clientId })
+      return { clientId, events: mergeEvents(views), unresponsive: [...unresponsive, ...outdated] }
     },
     refusalsHere() {
       const { nodeId } = api
@@ -31,11 +31,11 @@ export function addHistoryRoutes(api: AdminApi, { stories }: NodePorts): void {
         count,
         ...viewOf(event),
       }))
-      return { refusals, silent: [], outdated: [] }
+      return { refusals, unresponsive: [], outdated: [] }
     },
     async refusals(_, { ask }) {
-      const { views, silent, outdated } = await ask(historyOps.refusalsHere, {})
-      return { refusals: mergeRefusals(views), silent, outdated }
+      const { views, unresponsive, outdated } = await ask(historyOps.refusalsHere, {})
+      return { refusals: mergeRefusals(views), unresponsive, outdated }
     },
   })
 }

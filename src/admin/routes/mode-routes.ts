@@ -18,11 +18,11 @@ const ADVICE = {
 export function addModeRoutes(api: AdminApi, { source, control }: NodePorts): void {
   async function estimateOf(to: SubscriptionMode, { ask }: ClusterRequest): Promise<SwitchEstimate> {
     const down = [...new Set(failedNodes(source.clusterStatus()))]
-    const [{ views, silent, outdated }, check] = await Promise.all([
+    const [{ views, unresponsive, outdated }, check] = await Promise.all([
       ask(modeOps.load, {}),
       control.checkMode(to),
     ])
-    const missing = { silent, outdated, down }
+    const missing = { unresponsive, outdated, down }
     const { mode, current } = control.mode()
     const isSwitching = current !== undefined
     return estimateSwitch({ ...check, mode, to, isSwitching, load: totalLoad(views), missing })

@@ -48,12 +48,12 @@ export function addQueueRoutes(api: AdminApi, { source, queues }: NodePorts): vo
     const members = source
       .clusterStatus()
       .members.flatMap(({ nodeId, isPending }) => (isPending === true ? [] : nodeId))
-    const { views, silent } = await ask(queueOps.here, {}, [api.nodeId, ...members])
+    const { views, unresponsive } = await ask(queueOps.here, {}, [api.nodeId, ...members])
     const declared = new Map(queues.declared().map(queue => [queue.name, queue]))
     const partitions = views.flatMap(view => view.queues)
     const byName = Map.groupBy(partitions, ({ name }) => name)
     const statuses = new Map([...byName].map(([name, all]) => [name, sumOf(all, declared.get(name))]))
-    return { statuses, silent }
+    return { statuses, unresponsive }
   }
   const statusOf = async (name: string, ask: AskMembers) => (await survey(ask)).statuses.get(name)
   /**
@@ -74,9 +74,9 @@ export function addQueueRoutes(api: AdminApi, { source, queues }: NodePorts): vo
   api.serve(queueOps, {
     here: () => ({ queues: queues.here() }),
     async list(_, { ask }) {
-      const { statuses, silent } = await survey(ask)
+      const { statuses, unresponsive } = await survey(ask)
       const views = queues.declared().map(queue => viewOf(queue, statuses))
-      return { queues: views, ...(silent.length > 0 && { silent }) }
+      return { queues: views, ...(unresponsive.length > 0 && { unresponsive }) }
     },
     async create(queue, { ask }) {
       checkChangeable(queue.name)

@@ -24,7 +24,7 @@ export function sumOf(
   return {
     nodeId: [...new Set(partitions.map(({ nodeId }) => nodeId))].sort().join(', '),
     oldestMs: oldest.length === 0 ? null : Math.max(...oldest),
-    ...totals(partitions, 'messages', 'bytes', 'underWay', 'again', 'parked'),
+    ...totals(partitions, 'messages', 'bytes', 'inflight', 'again', 'parked'),
     consumers: partitions
       .reduce<readonly Consumer[]>((all, { consumers }) => joined(all, consumers), [])
       .slice(),
@@ -50,7 +50,7 @@ function joined(some: readonly Consumer[], others: readonly Consumer[]): readonl
     )
     const [other] = at === -1 ? [] : left.splice(at, 1)
     if (other === undefined) return one
-    return { ...one, underWay: one.underWay + other.underWay, isSilent: one.isSilent || other.isSilent }
+    return { ...one, inflight: one.inflight + other.inflight, isSilent: one.isSilent || other.isSilent }
   })
   return [...both, ...left]
 }
@@ -85,12 +85,13 @@ export function viewOf(
   declaration: QueueDeclaration,
   statuses: ReadonlyMap<string, NonNullable<QueueView['status']>>,
 ): QueueView {
-  const { name, filters, maxBytes, maxAgeMs, inflightMax, answerMs, attemptsMax, deliveriesMax } = declaration
+  const { name, filters, maxBytes, maxAgeMs, inflightMax, ackTimeoutMs, attemptsMax, deliveriesMax } =
+    declaration
   const { deadLetters, ordered = false, ackTopics = false, partitions = 1 } = declaration
   const status = statuses.get(name)
   const hasAllPartitions = status?.partitions.length === partsOf(declaration).length
   return {
-    ...{ name, filters: [...filters], maxBytes, maxAgeMs, inflightMax, answerMs, attemptsMax },
+    ...{ name, filters: [...filters], maxBytes, maxAgeMs, inflightMax, ackTimeoutMs, attemptsMax },
     ...{ deliveriesMax, deadLetters, ordered, ackTopics, partitions },
     ...(declaration.connector && { isConnector: true }),
     status: status === undefined ? null : { ...status, isRouted: status.isRouted && hasAllPartitions },

@@ -23,7 +23,7 @@ const REFUSALS = {
 export function addRuleRoutes(api: AdminApi, { routing, rules: control }: NodePorts): void {
   if (control === undefined) return
   const viewOf = async ({ revision, rules }: RuleList, ask: AskMembers) => {
-    const { views, silent, outdated } = await ask(ruleOps.here, {})
+    const { views, unresponsive, outdated } = await ask(ruleOps.here, {})
     const members = views.flatMap(view => view.members)
     const reported = members.flatMap(member => member.rules)
     const counters = Map.groupBy(reported, ({ name }) => name)
@@ -31,9 +31,9 @@ export function addRuleRoutes(api: AdminApi, { routing, rules: control }: NodePo
     return {
       revision,
       rules: rules.map(rule => ruleView(rule, counters.get(rule.name) ?? [])),
-      pending: [...behind, ...silent, ...outdated],
+      pending: [...behind, ...unresponsive, ...outdated],
       warnings: control.compiled.warnings,
-      silent,
+      unresponsive,
       outdated,
     }
   }

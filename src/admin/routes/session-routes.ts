@@ -86,18 +86,22 @@ export function addSessionRoutes(api: AdminApi, { source, control, routing }: No
     },
   })
   api.serve(sortedSessionOps, {
-    here: async query => ({ ...(await control.sortedSessions(validQuery(query))), silent: [], outdated: [] }),
+    here: async query => ({
+      ...(await control.sortedSessions(validQuery(query))),
+      unresponsive: [],
+      outdated: [],
+    }),
     async list({ node, ...query }, { ask }) {
       const status = source.clusterStatus()
       const isWanted = (nodeId: string): boolean => nodeId === (node ?? nodeId)
       const nodes = adminNodes(status).filter(isWanted)
       const failed = failedNodes(status).filter(isWanted)
       if (nodes.length + failed.length === 0) refuse('BAD_REQUEST', `the cluster has no node ${node}`)
-      const { views, silent, outdated } = await ask(sortedSessionOps.here, validQuery(query), nodes)
+      const { views, unresponsive, outdated } = await ask(sortedSessionOps.here, validQuery(query), nodes)
       for (const { nodeId, sessions } of views) for (const session of sessions) session.nodeId = nodeId
       return {
         ...mergeSorted(views, query),
-        silent: [...new Set([...failed, ...silent, ...views.flatMap(view => view.silent)])],
+        unresponsive: [...new Set([...failed, ...unresponsive, ...views.flatMap(view => view.unresponsive)])],
         outdated,
       }
     },

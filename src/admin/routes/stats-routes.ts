@@ -17,15 +17,22 @@ export function addStatsRoutes(api: AdminApi, { source, stats, historyBackups }:
       const { intervalMs } = stats.ranges[range]
       const unlinked = source.clusterStatus().members.flatMap(({ nodeId, linkUp }) => (linkUp ? [] : nodeId))
       const backups = historyBackups.departed(range, unlinked, performance.now())
-      return { nodes, intervalMs, history: stats.ranges[range].series(), backups, silent: [], outdated: [] }
+      return {
+        nodes,
+        intervalMs,
+        history: stats.ranges[range].series(),
+        backups,
+        unresponsive: [],
+        outdated: [],
+      }
     },
     async show({ range }, { ask }) {
-      const { views, silent, outdated } = await ask(statsOps.here, { range })
+      const { views, unresponsive, outdated } = await ask(statsOps.here, { range })
       const { intervalMs } = stats.ranges[range]
       const nodes = views.flatMap(view => view.nodes)
       const offered = views.flatMap(({ backups = [] }) => backups)
-      const history = mergeHistories([...views, ...historyBackups.select(offered, silent)])
-      return { nodes, intervalMs, history, silent, outdated }
+      const history = mergeHistories([...views, ...historyBackups.select(offered, unresponsive)])
+      return { nodes, intervalMs, history, unresponsive, outdated }
     },
   })
 }

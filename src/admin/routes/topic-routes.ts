@@ -28,7 +28,7 @@ export function addTopicRoutes(api: AdminApi, { source, routing, topics }: NodeP
       publisher: publisher === '' ? null : publisher.slice(0, limits.sampledTopicLengthMax),
       ...payloadView(rest.topic === query.topic ? head : head.subarray(0, PREVIEW_BYTES), bytes, caller),
     })),
-    ...{ more: samples.hasMore, skipped: samples.hasSkipped, silent: [], outdated: [] },
+    ...{ more: samples.hasMore, skipped: samples.hasSkipped, unresponsive: [], outdated: [] },
   })
   api.serve(topicOps, {
     here(query, { caller }) {
@@ -38,9 +38,13 @@ export function addTopicRoutes(api: AdminApi, { source, routing, topics }: NodeP
     async sample(query, { caller, ask }) {
       checkUnsharedFilter(routing, query.filter)
       const nodes = adminNodes(source.clusterStatus())
-      const { views, silent, outdated } = await ask(topicOps.here, divideTopics(query, nodes.length), nodes)
+      const { views, unresponsive, outdated } = await ask(
+        topicOps.here,
+        divideTopics(query, nodes.length),
+        nodes,
+      )
       const retained = topics.retained(query.filter, Math.ceil(query.limit / TOPICS_PER_RETAINED))
-      return { ...mergeTopics([viewOf(retained, query, caller), ...views]), silent, outdated }
+      return { ...mergeTopics([viewOf(retained, query, caller), ...views]), unresponsive, outdated }
     },
   })
 }

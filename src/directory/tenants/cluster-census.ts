@@ -56,7 +56,9 @@ export class ClusterCensus implements TenantCensus {
   async #round(ask: AskForReport): Promise<void> {
     const { coordinator, forwarder } = this.#context.broker
     const before = coordinator.members
-    const members = before.filter(({ standIn }) => standIn === undefined).map(({ nodeId }) => nodeId)
+    const members = before
+      .filter(({ promotedReplica }) => promotedReplica === undefined)
+      .map(({ nodeId }) => nodeId)
     const totals = new TenantCounter()
     for (const member of members)
       for (const [tenant, count] of this.#sessions.get(member) ?? []) totals.add(tenant, count)

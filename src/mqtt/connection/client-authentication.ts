@@ -37,7 +37,7 @@ export class ClientAuthentication {
     this.#clientId = clientId
   }
 
-  get isUnderWay(): boolean {
+  get isInProgress(): boolean {
     return this.#exchange !== undefined
   }
 
@@ -62,7 +62,7 @@ export class ClientAuthentication {
     })
     isAnswered = true
     if (this.#connection.state === 'closed') return 'closed'
-    return isDone && (this.isUnderWay || this.#connection.state === 'connected') ? 'continue' : 'pause'
+    return isDone && (this.isInProgress || this.#connection.state === 'connected') ? 'continue' : 'pause'
   }
 
   #conclude(outcome: AuthenticationOutcome): void {

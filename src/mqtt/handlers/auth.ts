@@ -13,7 +13,7 @@ export function handleAuth(connection: Connection, packet: AuthPacket): SinkActi
   if (authenticationMethod !== authentication.method.name) {
     return protocolError('AUTH uses a different authentication method than CONNECT') // [MQTT-4.12.0-5] [MQTT-4.12.1-1]
   }
-  if (authentication.isUnderWay) {
+  if (authentication.isInProgress) {
     if (reasonCode !== reason.continueAuthentication)
       return protocolError('AUTH during an exchange must have reason code 0x18') // [MQTT-4.12.0-3]
     return authentication.step(data)

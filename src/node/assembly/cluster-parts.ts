@@ -26,7 +26,7 @@ export function assembleCluster(
     {
       ...options.coordination,
       // A promoted replica gets the longer lease of an unreplicated node: it is busy, and a second failover would reload every session.
-      isReplicated: ports.replication?.isReplicated === true && options.standIn === undefined,
+      isReplicated: ports.replication?.isReplicated === true && options.promotedReplica === undefined,
       cluster: options.cluster,
       nodeId,
       dataDirId: options.dataDirId,
@@ -68,11 +68,13 @@ export function assembleReplication(
   format: PropertySharing,
 ): ReplicaManager | undefined {
   if (replication === undefined) return undefined
-  const { nodeId, standIn, standInMachine } = options
+  const { nodeId, promotedReplica, promotedReplicaMachine } = options
   return new ReplicaManager(
     { clock, logger, timeline, replication, promotedReplicas, coordinator, format },
     { nodeId, ...placeOf(options) },
-    standIn === undefined ? undefined : { nodeId: standIn, machine: standInMachine ?? standIn },
+    promotedReplica === undefined
+      ? undefined
+      : { nodeId: promotedReplica, machine: promotedReplicaMachine ?? promotedReplica },
   )
 }
 
@@ -82,21 +84,21 @@ export function describeMember(
   options: BrokerOptions,
   { mqttAddress, adminUrl }: BrokerAddresses,
 ): MemberDescription {
-  const { standIn } = options
+  const { promotedReplica } = options
   return {
     peerId: transport.self.peerId,
     addresses: transport.self.addresses,
-    state: standIn === undefined ? 'joining' : 'draining',
+    state: promotedReplica === undefined ? 'joining' : 'draining',
     version: options.version,
     mqttAddress,
     adminUrl,
     startedAtMs: clock.wallNow(),
     ...(access.digest === undefined ? {} : { access: access.digest }),
     ...placeOf(options),
-    ...(replication?.replicaCount === 2 ? { wantsThreeCopies: true } : {}),
+    ...(replication?.replicaCount === 2 ? { hasReplicationFactorThree: true } : {}),
     gaps: replication?.gaps ?? [],
     routedResizeNumber: 0,
-    ...(standIn === undefined ? {} : { standIn }),
+    ...(promotedReplica === undefined ? {} : { promotedReplica }),
   }
 }
 

@@ -34,7 +34,7 @@ export function assembleFeatures(ports: BrokerPorts, options: BrokerOptions, par
   const connectors = new BrokerConnectors(queues, {
     adapters: ports.connectors ?? NO_CONNECTORS,
     sharedIndex,
-    delay: options.standIn === undefined ? delayPorts(parts) : undefined,
+    delay: options.promotedReplica === undefined ? delayPorts(parts) : undefined,
     context: {
       nodeId,
       cluster,

@@ -62,7 +62,7 @@ export function assembleRetained(
 /** True if a member on another machine serves. A promoted replica does not count, because it has no retained index. */
 function hasServingPeer({ members }: Coordinator, nodeId: NodeId): boolean {
   return onOtherMachines(members, nodeId).some(
-    ({ state, standIn }) => state !== 'joining' && standIn === undefined,
+    ({ state, promotedReplica }) => state !== 'joining' && promotedReplica === undefined,
   )
 }
 
@@ -86,8 +86,8 @@ function trackStartAlone(coordinator: Coordinator, options: BrokerOptions): () =
   }
 }
 
-function workerKindOf({ nodeId, configuredId = nodeId, workers, standIn }: BrokerOptions) {
-  if (standIn !== undefined) return 'promoted'
+function workerKindOf({ nodeId, configuredId = nodeId, workers, promotedReplica }: BrokerOptions) {
+  if (promotedReplica !== undefined) return 'promoted'
   if (workers?.length === 1) return 'retiring'
   return workers === undefined || workers[0] === configuredId ? 'first' : 'additional'
 }

@@ -72,7 +72,7 @@ export function assembleRouting(
     keptInterest,
     clock,
     logger,
-    offlineInterest: interest.gone,
+    offlineInterest: interest.offline,
     onLeft: id => {
       transport.capabilities.remove(id)
       coordinator.channel.remove(id)

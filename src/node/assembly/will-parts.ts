@@ -17,7 +17,7 @@ export function willStorageOf(
   let hasReplica = false
   coordinator.addListener({
     onMembersChanged: members => {
-      hasReplica = members.some(member => member.nodeId === nodeId && member.copy?.at !== undefined)
+      hasReplica = members.some(member => member.nodeId === nodeId && member.replica?.at !== undefined)
     },
   })
   return {

@@ -8,7 +8,7 @@ import type { RetainedReplication } from '../../../routing/retained/retained-rep
 interface AwaitedDataContext {
   readonly nodeId: NodeId
   /** Set for a promoted replica, which has no retained messages of its own and must not wait for another failover. */
-  readonly standIn?: NodeId | undefined
+  readonly promotedReplica?: NodeId | undefined
   readonly coordinator: Pick<Coordinator, 'members' | 'replication' | 'hasReplicaOnMember'>
   readonly peers: Pick<ForwardPeers, 'offlineNodes' | 'byId'>
   readonly retained: Pick<RetainedReplication, 'placement' | 'sync'>
@@ -22,14 +22,14 @@ export class AwaitedData {
   }
 
   setDraining(isDraining: boolean): void {
-    const { standIn, retained } = this.#context
-    if (standIn === undefined) retained.placement.lastCopies.setDraining(isDraining)
+    const { promotedReplica, retained } = this.#context
+    if (promotedReplica === undefined) retained.placement.lastCopies.setDraining(isDraining)
   }
 
   /** The offline nodes that can be failed over, and whose replica or undelivered messages are on this node. */
   get failovers(): readonly NodeId[] {
-    const { nodeId, standIn, coordinator, peers } = this.#context
-    if (standIn !== undefined) return []
+    const { nodeId, promotedReplica, coordinator, peers } = this.#context
+    if (promotedReplica !== undefined) return []
     return peers.offlineNodes.filter(
       offline =>
         coordinator.replication.records.replicaHostsOf(offline).includes(nodeId) ||

@@ -140,7 +140,7 @@ export class ShortageHandover {
 
 /** Keeps the candidates whose whole node is ready and has headroom, because a load balancer chooses nodes, not workers. */
 export function withHealthyNode(candidates: readonly NodeId[], members: readonly Member[]): NodeId[] {
-  const workers = members.filter(({ standIn }) => standIn === undefined)
+  const workers = members.filter(({ promotedReplica }) => promotedReplica === undefined)
   const isUnfit = ({ state, health, lacksHeadroom }: Member): boolean =>
     state !== 'ready' || health !== undefined || lacksHeadroom === true
   const unfit = new Set(workers.filter(isUnfit).map(machineOf))

@@ -48,10 +48,11 @@ export class ClusterEventLog {
       if (now.get(nodeId)?.incarnation === incarnation) continue
       this.add('member-left', nodeId, `incarnation ${incarnation}`)
     }
-    for (const [nodeId, { incarnation, state, standIn }] of now) {
+    for (const [nodeId, { incarnation, state, promotedReplica }] of now) {
       const known = before.get(nodeId)
       if (known?.incarnation !== incarnation) {
-        const failover = standIn === undefined ? '' : `, failover: replica promoted on ${standIn}`
+        const failover =
+          promotedReplica === undefined ? '' : `, failover: replica promoted on ${promotedReplica}`
         this.add('member-joined', nodeId, `incarnation ${incarnation}, ${state}${failover}`)
       } else if (known.state !== state) {
         this.add('member-state', nodeId, `${known.state} → ${state}`)

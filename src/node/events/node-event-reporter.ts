@@ -102,14 +102,16 @@ export class NodeEventReporter {
 
   /** Returns the members that can report the departure of `subject`: not its own workers, and no promoted replicas. */
   #candidates(subject: NodeId): readonly Member[] {
-    return this.#members.filter(member => member.standIn === undefined && machineOf(member) !== subject)
+    return this.#members.filter(
+      member => member.promotedReplica === undefined && machineOf(member) !== subject,
+    )
   }
 }
 
 function isNode(candidate: Member, members: readonly Member[]): boolean {
-  const { machine, standIn } = candidate
+  const { machine, promotedReplica } = candidate
   const nodeId = configuredIdOf(candidate)
-  if (standIn !== undefined) return false
+  if (promotedReplica !== undefined) return false
   if (machine === undefined) return true
   // A worker that is being retired registers as a machine of its own, named `<node>.w<number>`, and must not count as a node.
   const parent = /^(.+)\.w\d+$/.exec(nodeId)?.[1]

@@ -12,7 +12,7 @@ const FORMER_NAMES = new Map([
 
 /** Metrics of this node's own replicas (PROTOCOL 16). */
 export function ownReplicaMetrics(
-  copy: () => MemberReplica | undefined,
+  replica: () => MemberReplica | undefined,
   lagMs: () => number,
   replicaCount: number,
 ): Metric[] {
@@ -21,7 +21,7 @@ export function ownReplicaMetrics(
       'replica_in_sync',
       '1 while a replica of this node is in sync and eligible for failover. Absent without etcd or with `sessions.replicationFactor: 1`.',
       () => {
-        const found = copy()
+        const found = replica()
         return found !== undefined && found.behindSinceMs === undefined ? 1 : 0
       },
     ),
@@ -29,7 +29,7 @@ export function ownReplicaMetrics(
       'replicas_out_of_sync',
       'Replicas of this node that are lagging or have no host. Absent without etcd or with `sessions.replicationFactor: 1`.',
       () => {
-        const found = copy()
+        const found = replica()
         if (found === undefined) return replicaCount
         return (found.replicas ?? [found]).filter(({ behindSinceMs }) => behindSinceMs !== undefined).length
       },

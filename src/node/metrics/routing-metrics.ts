@@ -31,12 +31,12 @@ export function routingMetrics(broker: CoreParts): Metric[] {
       read,
       { verdict },
     )
-  const gone = (['restored', 'taken', 'given', 'corrupt'] as const).map(way =>
+  const offline = (['restored', 'taken', 'given', 'corrupt'] as const).map(way =>
     counter(
       'gossip_gone_interests',
       'Last known interests of offline nodes: restored (from disk), taken (from a peer), given (to a peer), corrupt (on disk; ' +
         'then fetched from a peer, or the node matches everything).',
-      () => interest.gone.stats[way],
+      () => interest.offline.stats[way],
       { way },
     ),
   )
@@ -54,7 +54,7 @@ export function routingMetrics(broker: CoreParts): Metric[] {
     digests('behind', () => interest.stats.digestsBehind),
     digests('differs', () => interest.stats.digestsDiffered),
     digests('unknown', () => interest.stats.digestsUnknown),
-    ...gone,
+    ...offline,
     ...dropMetrics(broker),
   ]
 }

@@ -158,11 +158,11 @@ export class BrokerControl implements NodeControl {
   #readyPeers(cause: DrainCause): readonly NodeId[] {
     const { coordinator, transport, nodeId, storeRefusal } = this.#context
     // This machine's other workers share its disk and stop together with this one. A promoted replica has no such workers.
-    const isPromoted = this.#member(nodeId)?.standIn !== undefined
+    const isPromoted = this.#member(nodeId)?.promotedReplica !== undefined
     const ready = (isPromoted ? coordinator.members : onOtherMachines(coordinator.members, nodeId))
       .filter(
         member =>
-          member.standIn === undefined &&
+          member.promotedReplica === undefined &&
           member.state === 'ready' &&
           member.isDiskStalled !== true &&
           transport.isUp(member.nodeId),
@@ -260,9 +260,11 @@ export class BrokerControl implements NodeControl {
     const { coordinator, forwarder, logger } = this.#context
     const { members } = coordinator
     const cluster = { coordinator, peers: forwarder.peers }
-    const isRunning = members.some(member => member.standIn === undefined && machineOf(member) === nodeId)
-    const isPromoted = ({ nodeId: id, standIn }: Member): boolean =>
-      standIn !== undefined && [id, withoutFailoverSuffix(id, cluster)].includes(nodeId)
+    const isRunning = members.some(
+      member => member.promotedReplica === undefined && machineOf(member) === nodeId,
+    )
+    const isPromoted = ({ nodeId: id, promotedReplica }: Member): boolean =>
+      promotedReplica !== undefined && [id, withoutFailoverSuffix(id, cluster)].includes(nodeId)
     if (!isRunning && members.some(isPromoted)) return 'goes-on'
     const names = isRunning ? replacedNamesOf(nodeId, cluster) : spooledNamesOf(nodeId, cluster)
     if (isRunning && names.length === 0) return 'member'
@@ -351,7 +353,7 @@ export class BrokerControl implements NodeControl {
 
   /** Returns the admin URL of the member's node, which the node's first worker serves; empty for a promoted replica. */
   #adminUrlOf(member: Member): string | undefined {
-    if (member.standIn !== undefined) return member.adminUrl
+    if (member.promotedReplica !== undefined) return member.adminUrl
     return findConfigured(this.#context.coordinator.members, machineOf(member))?.adminUrl
   }
 

@@ -32,13 +32,13 @@ interface BrokerView {
   /** The memory or disk shortage that stops this node from storing new data, if any. */
   readonly shortage: string | undefined
   /** Status of this node's replica; undefined if the node is not replicated or has not joined yet. */
-  readonly copy?: MemberReplica | undefined
+  readonly replica?: MemberReplica | undefined
 }
 
 /** Returns the core checks of `/ready`. They only report: a broker with a failing check may still accept clients. */
 export function brokerReadiness(view: BrokerView): ReadinessCheck[] {
   const { isOwner, isOnPeerLeases, isIsolated, storeRefusal, phase, meshObstacle, interest } = view
-  const { retained, othersCount, storeError, shortage, copy } = view
+  const { retained, othersCount, storeError, shortage, replica } = view
   const isServing = phase === 'serving'
   return [
     {
@@ -79,7 +79,7 @@ export function brokerReadiness(view: BrokerView): ReadinessCheck[] {
       detail: isServing ? 'serving clients' : `not serving clients: ${phase}`,
     },
     // Always ok, even if acknowledgements wait for the replica: an orchestrator might not start the replica host until this node is ready.
-    ...(copy === undefined ? [] : [{ name: 'copy', ok: true, detail: replicaDetail(copy) } as const]),
+    ...(replica === undefined ? [] : [{ name: 'copy', ok: true, detail: replicaDetail(replica) } as const]),
   ]
 }
 

@@ -40,9 +40,10 @@ export function describeCluster(
   const describeMember = (member: Member): MemberStatus => {
     const self = member.nodeId === options.nodeId
     const known = interests.get(member.nodeId)
-    const copy = self ? ownReplica : member.copy
+    const replica = self ? ownReplica : member.replica
     return {
-      nodeId: member.standIn === undefined ? member.nodeId : withoutFailoverSuffix(member.nodeId, broker),
+      nodeId:
+        member.promotedReplica === undefined ? member.nodeId : withoutFailoverSuffix(member.nodeId, broker),
       incarnation: member.incarnation,
       state: member.state,
       ...(member.isPending === true && { isPending: true }),
@@ -64,11 +65,13 @@ export function describeCluster(
       ...(member.state === 'joining' && member.progress !== undefined && { progress: member.progress }),
       accessDiffers: member.access !== undefined && access !== undefined && member.access !== access,
       ...(member.zone === undefined ? {} : { zone: member.zone }),
-      ...(copy === undefined ? {} : { copy: copyOf(copy) }),
-      ...(member.standIn === undefined ? {} : { standIn: nodeOfMember(member.standIn, broker) }),
+      ...(replica === undefined ? {} : { replica: copyOf(replica) }),
+      ...(member.promotedReplica === undefined
+        ? {}
+        : { promotedReplica: nodeOfMember(member.promotedReplica, broker) }),
     }
   }
-  const gone = offlineNodeStatus({ coordinator, peers: forwarder.peers })
+  const offline = offlineNodeStatus({ coordinator, peers: forwarder.peers })
   const failedOver = [...failedOverNodes({ coordinator, peers: forwarder.peers }).keys()].sort()
   const members = [...coordinator.members, ...coordinator.pendingMembers]
   const differingSettings = settingDifferences(coordinator.members)
@@ -80,7 +83,7 @@ export function describeCluster(
     suspended: !coordinator.mayAcknowledge(),
     leader: coordinator.members.filter(({ nodeId }) => nodeId === leader).map(machineOf)[0] ?? leader,
     members: nodesOf(members, describeMember),
-    ...(gone.length === 0 ? {} : { gone }),
+    ...(offline.length === 0 ? {} : { offline }),
     ...(failedOver.length === 0 ? {} : { failedOver }),
     ...(differingSettings.length === 0 ? {} : { differingSettings }),
     local: {
@@ -96,8 +99,8 @@ export function describeCluster(
 
 /** Merges the workers of each machine into one node. A promoted replica stays separate, after any node with the same id. */
 function nodesOf(members: readonly Member[], describe: (member: Member) => MemberStatus): MemberStatus[] {
-  const workers = members.filter(({ standIn }) => standIn === undefined)
-  const promotedReplicas = members.filter(({ standIn }) => standIn !== undefined)
+  const workers = members.filter(({ promotedReplica }) => promotedReplica === undefined)
+  const promotedReplicas = members.filter(({ promotedReplica }) => promotedReplica !== undefined)
   const nodes = [
     ...Array.from(Map.groupBy(workers, machineOf), ([nodeId, own]) =>
       mergeWorkers(nodeId, own.map(describe)),
@@ -110,8 +113,8 @@ function nodesOf(members: readonly Member[], describe: (member: Member) => Membe
 function mergeWorkers(nodeId: string, workers: readonly MemberStatus[]): MemberStatus {
   const [first] = workers as [MemberStatus]
   const main = workers.find(worker => worker.nodeId === nodeId) ?? first
-  const copy = mergeReplicas(workers.flatMap(worker => worker.copy ?? []))
-  const node = { ...main, nodeId, ...(copy && { copy }) }
+  const replica = mergeReplicas(workers.flatMap(worker => worker.replica ?? []))
+  const node = { ...main, nodeId, ...(replica && { replica }) }
   if (workers.length === 1) return node
   const unhealthy = workers.filter(({ health }) => health !== null)
   const progress = workers.find(worker => worker.progress !== undefined)?.progress

@@ -31,22 +31,22 @@ export function replacedNamesOf(nodeId: NodeId, cluster: Cluster): readonly Node
 /** Lists the offline nodes. An offline member of an online node, such as a worker, is listed under its member id. */
 export function offlineNodeStatus(cluster: Cluster): readonly OfflineNodeStatus[] {
   const { coordinator } = cluster
-  const gone = spooledNames(cluster).map((name): OfflineNodeStatus => {
+  const offline = spooledNames(cluster).map((name): OfflineNodeStatus => {
     const node = nodeOfWorker(name, cluster)
     const hosts = coordinator.replication.records.replicaHostsOf(name)
     const replicaHost =
       hosts.find(host =>
-        coordinator.members.some(member => member.nodeId === host && member.standIn === undefined),
+        coordinator.members.some(member => member.nodeId === host && member.promotedReplica === undefined),
       ) ?? hosts[0]
     const isWorker = isOnline(node, cluster) && !isReplaced(name, cluster)
     return {
       nodeId: isOnline(node, cluster) ? name : node,
-      copyAt: replicaHost === undefined ? null : nodeOfMember(replicaHost, cluster),
-      isCopyAtHand: coordinator.hasReplicaOnMember(name),
+      replicaHost: replicaHost === undefined ? null : nodeOfMember(replicaHost, cluster),
+      isReplicaAvailable: coordinator.hasReplicaOnMember(name),
       ...(isWorker && { isWorker }),
     }
   })
-  return [...new Map(gone.map(status => [Object.values(status).join(), status])).values()]
+  return [...new Map(offline.map(status => [Object.values(status).join(), status])).values()]
 }
 
 /**
@@ -72,7 +72,9 @@ function isReplaced(name: NodeId, cluster: Cluster): boolean {
 }
 
 function isOnline(nodeId: NodeId, { coordinator }: Pick<Cluster, 'coordinator'>): boolean {
-  return coordinator.members.some(member => machineOf(member) === nodeId && member.standIn === undefined)
+  return coordinator.members.some(
+    member => machineOf(member) === nodeId && member.promotedReplica === undefined,
+  )
 }
 
 function spooledNames({ coordinator, peers }: Cluster): readonly NodeId[] {

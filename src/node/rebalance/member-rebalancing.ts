@@ -130,7 +130,7 @@ export class MemberRebalancing implements Rebalancing {
   #workersOf(node: NodeId): Member[] {
     return this.#ports
       .members()
-      .filter(member => machineOf(member) === node && member.standIn === undefined)
+      .filter(member => machineOf(member) === node && member.promotedReplica === undefined)
       .sort((a, b) => workerNumberOf(a) - workerNumberOf(b))
   }
 }

@@ -83,15 +83,15 @@ export function startReplicaCleanup(context: ReplicaCleanupContext): { stop(): v
   /** True if this node is full and `owner` has an in-sync replica elsewhere, so that no grace period applies. */
   function isUrgent(owner: NodeId): boolean {
     if (coordinator.members.find(member => member.nodeId === self)?.health === undefined) return false
-    const copy = coordinator.members.find(member => member.nodeId === owner)?.copy
-    return copy !== undefined && copy.behindSinceMs === undefined && isUnneeded(owner)
+    const replica = coordinator.members.find(member => member.nodeId === owner)?.replica
+    return replica !== undefined && replica.behindSinceMs === undefined && isUnneeded(owner)
   }
 
   /** True if `owner` is retired, or is running and does not report this node as its replica host. */
   function isUnneeded(owner: NodeId): boolean {
     const member = coordinator.members.find(other => other.nodeId === owner)
     if (member === undefined) return coordinator.knownNodes.isRetired(owner)
-    return member.standIn === undefined && !isReplicatedTo(member, self)
+    return member.promotedReplica === undefined && !isReplicatedTo(member, self)
   }
 
   async function remove(nodeId: NodeId): Promise<void> {
@@ -119,7 +119,7 @@ export function startReplicaCleanup(context: ReplicaCleanupContext): { stop(): v
     if (entry === undefined) return true
     const record = decodeReplicaRecord(entry)
     if (record === undefined) return false
-    const isNamed = record.copies.some(replica => replica.nodeId === self || replica.name === name)
+    const isNamed = record.replicas.some(replica => replica.nodeId === self || replica.name === name)
     if (!isNamed && !record.disks.includes(disk)) return true
     const { entry: last } = await store.get(keys.incarnation(nodeId))
     if (last === undefined || decodeIncarnation(last, 1)?.isRetired !== true) return false
@@ -129,7 +129,7 @@ export function startReplicaCleanup(context: ReplicaCleanupContext): { stop(): v
         {
           type: 'put',
           key: entry.key,
-          value: encodeReplicaRecord({ ...record, nonce: newNonce(random), copies: [] }),
+          value: encodeReplicaRecord({ ...record, nonce: newNonce(random), replicas: [] }),
         },
       ],
       failure: [],
@@ -145,25 +145,26 @@ export function startReplicaCleanup(context: ReplicaCleanupContext): { stop(): v
  */
 async function removeLostReplicas(context: ReplicaCleanupContext): Promise<void> {
   const { nodeId, random, logger, store, keys, coordinator, replication, promotedReplicas, places } = context
-  const { entries } = await store.range(keys.copies)
+  const { entries } = await store.range(keys.replicaRecords)
   const there = await places.list()
   for (const entry of entries) {
     const record = decodeReplicaRecord(entry)
-    const owner = entry.key.slice(keys.copies.length)
+    const owner = entry.key.slice(keys.replicaRecords.length)
     if (record === undefined || coordinator.knownNodes.retired.has(owner)) continue
     if (coordinator.members.some(member => member.nodeId === owner)) continue
-    const isHere = record.standIn === nodeId || record.copies.some(replica => replica.nodeId === nodeId)
+    const isHere =
+      record.promotedReplica === nodeId || record.replicas.some(replica => replica.nodeId === nodeId)
     if (!isHere || promotedReplicas.nodes?.includes(owner) === true) continue
     const held = replication.held().find(replica => replica.nodeId === owner)
     // A replica that cannot be opened right now may still be intact.
     if (held === undefined && there.includes(owner)) continue
     if (held !== undefined && record.disks.includes(held.disk)) continue
-    if (record.copies.some(({ name }) => name === held?.name)) continue
-    const { standIn, ...rest } = record
+    if (record.replicas.some(({ name }) => name === held?.name)) continue
+    const { promotedReplica, ...rest } = record
     const next = {
       ...{ ...rest, nonce: newNonce(random) },
-      ...(standIn === nodeId ? {} : { standIn }),
-      copies: record.copies.filter(replica => replica.nodeId !== nodeId),
+      ...(promotedReplica === nodeId ? {} : { promotedReplica }),
+      replicas: record.replicas.filter(replica => replica.nodeId !== nodeId),
     }
     const outcome = await store.transact({
       compare: [isAtRevision(entry.key, entry.modRevision)],
@@ -172,7 +173,7 @@ async function removeLostReplicas(context: ReplicaCleanupContext): Promise<void>
     })
     if (resultOf(outcome).succeeded)
       logger.warn(
-        next.copies.length > 0
+        next.replicas.length > 0
           ? 'a replica of an offline node is lost; another one is still eligible for failover'
           : 'the replica of an offline node is lost: its sessions are unavailable until the node returns',
         { event: 'replica.lost', of: owner },

@@ -97,7 +97,12 @@ export class ReplicaManager {
     if (this.#replicaRecord === undefined) return
     this.#choose()
     for (const assignment of this.#assignments)
-      if (members.some(({ nodeId, standIn }) => nodeId === assignment.host?.nodeId && standIn !== undefined))
+      if (
+        members.some(
+          ({ nodeId, promotedReplica }) =>
+            nodeId === assignment.host?.nodeId && promotedReplica !== undefined,
+        )
+      )
         assignment.replaceSoon(() => this.#choose())
   }
 
@@ -193,7 +198,7 @@ export class ReplicaManager {
     const json = JSON.stringify(status)
     if (json === this.#published) return
     this.#published = json
-    this.#ports.coordinator.presence.describe({ copy: status })
+    this.#ports.coordinator.presence.describe({ replica: status })
   }
 
   #checkProgress(assignment: ReplicaAssignment): void {
@@ -215,7 +220,7 @@ export class ReplicaManager {
     const health = this.#members.find(({ nodeId }) => nodeId === this.#self.nodeId)?.health
     const self = { ...this.#self, health }
     const candidates = this.#members.filter(
-      member => member.standIn === undefined && machineOf(member) !== machineOf(self),
+      member => member.promotedReplica === undefined && machineOf(member) !== machineOf(self),
     )
     // `turn` spreads a machine's workers over different hosts. A promoted replica adds 1, to avoid the machine that holds the replica
     // of its own host.
@@ -243,7 +248,7 @@ export class ReplicaManager {
     if (replication.inSyncHosts.length > 0) this.#hasStalled = false
     const listed = this.#replicaRecord?.possible.map(({ nodeId }) => nodeId) ?? []
     const isHostUp = coordinator.members.some(
-      ({ nodeId, standIn }) => standIn === undefined && listed.includes(nodeId),
+      ({ nodeId, promotedReplica }) => promotedReplica === undefined && listed.includes(nodeId),
     )
     replication.requireReplica(isHostUp && !this.#hasStalled)
   }

@@ -16,7 +16,7 @@ interface SilentOwnersContext {
   isLinked(nodeId: string): boolean
   /** See `PromotedReplicas.isOwnerRunning`. */
   isOwnerRunning(replica: HostedReplica): Promise<boolean>
-  members(): readonly Pick<Member, 'nodeId' | 'state' | 'copy'>[]
+  members(): readonly Pick<Member, 'nodeId' | 'state' | 'replica'>[]
 }
 
 /**

@@ -3,7 +3,7 @@
  * the nodes' files may disagree with each other, and with changes made through the admin API.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { declaredQueueSchema } from '../../schemas/queue-schema.ts'
+import { queueSchema } from '../../schemas/queue-schema.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import { connectorSchema } from '../../connectors/types/connector-types.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
@@ -70,19 +70,14 @@ export class ConfigDrift {
   }
 }
 
-function differingKeys(entry: Fields, { connector, answerMs, ...queue }: QueueDeclaration): string[] {
+function differingKeys(entry: Fields, { connector, ...queue }: QueueDeclaration): string[] {
   // `BrokerQueues` reports a queue that has the name of a connector, and the reverse.
   if ('type' in entry !== (connector !== undefined)) return []
   const given =
-    connector ??
-    Object.fromEntries(
-      Object.entries({ ...queue, ackTimeoutMs: answerMs }).filter(
-        ([key]) => key in declaredQueueSchema.shape,
-      ),
-    )
+    connector ?? Object.fromEntries(Object.entries(queue).filter(([key]) => key in queueSchema.shape))
   // Parsing adds the defaults of keys that the release which stored the declaration did not have.
   const stored: Fields = {
-    ...((connector === undefined ? declaredQueueSchema : connectorSchema).safeParse(given).data ?? given),
+    ...((connector === undefined ? queueSchema : connectorSchema).safeParse(given).data ?? given),
   }
   const keys = new Set([...Object.keys(entry), ...Object.keys(stored)])
   return [...keys].filter(key => !isDeepStrictEqual(comparable(key, entry), comparable(key, stored)))

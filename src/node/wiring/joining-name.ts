@@ -44,6 +44,6 @@ export async function isFailedOver(
   { name, ownDirId }: { readonly name: NodeId; readonly ownDirId: string },
 ): Promise<boolean> {
   const { entry } = await store.get(coordinationKeys(cluster).replicaRecord(name))
-  const { standIn, disks = [] } = (entry && decodeReplicaRecord(entry)) ?? {}
-  return standIn !== undefined && !disks.includes(ownDirId.split('.')[0] ?? '')
+  const { promotedReplica, disks = [] } = (entry && decodeReplicaRecord(entry)) ?? {}
+  return promotedReplica !== undefined && !disks.includes(ownDirId.split('.')[0] ?? '')
 }

@@ -168,10 +168,7 @@ function brokerOptions(config: NodeConfig): BrokerOptions {
     coordination: { ...coordination, onOwnerLost, storedWillBytesMax, failoverAfterMs },
     routing: config.routing,
     rules: config.rules,
-    declared: [
-      ...config.queues.declared.map(({ ackTimeoutMs, ...queue }) => ({ ...queue, answerMs: ackTimeoutMs })),
-      ...config.connectors.map(connectorQueue),
-    ],
+    declared: [...config.queues.declared, ...config.connectors.map(connectorQueue)],
     retained: {
       digestIntervalMs: config.retained.digestIntervalMs,
       inlineBytesMax: config.retained.inlineBytesMax,

@@ -155,7 +155,7 @@ async function fingerprintsOf(config: NodeConfig) {
 
 /** Returns the share of the machines with an admin port that publish this fingerprint for `key`; NaN if there are none. */
 function shareWith(members: readonly Member[], key: string, fingerprint: string | undefined): number {
-  const brokers = members.filter(({ standIn }) => standIn === undefined)
+  const brokers = members.filter(({ promotedReplica }) => promotedReplica === undefined)
   const machines = Array.from(
     Map.groupBy(brokers, machineOf).values(),
     workers => workers.find(({ settings }) => settings !== undefined)?.settings,

@@ -56,7 +56,7 @@ export class ConsumerAttachment implements QueueAttachment {
     }
     const [first] = parts
     this.#credit = Math.min(this.#consumer.credit, first?.inflightMax ?? 0)
-    this.#heldMs = first?.ackTopics === true ? first.answerMs : Infinity
+    this.#heldMs = first?.ackTopics === true ? first.ackTimeoutMs : Infinity
     this.#revokeExcess()
     const added = parts.filter(({ id }) => !this.#shares.has(id))
     const events = {

@@ -101,7 +101,7 @@ export function deadLetterOf(
   const { topic } = publication
   const properties = transferredProperties(publication) ?? NONE
   const own = publishedTopic(topic, from.name)
-  // A consumer group adds its prefix, so that republishing the dead letter (`put-back`) does not reach the other groups.
+  // A consumer group adds its prefix, so that republishing the dead letter does not reach the other groups.
   const addressed = isGroupName(from.name) ? queuePrefix(from.name) + own : topic
   const published = isDeadLetter(publication) ? own : addressed
   return {

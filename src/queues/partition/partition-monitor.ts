@@ -41,15 +41,15 @@ export class PartitionMonitor {
       paused: this.#state.pause(),
       messages: queue.size,
       bytes: queue.byteCount,
-      underWay: this.#state.consumers.heldCount,
+      inflight: this.#state.consumers.heldCount,
       again,
       parked,
       consumers: [
         ...this.#state.consumers.all.map(({ consumer: { clientId, nodeId }, held, isSilent }) => {
-          return { clientId, nodeId, underWay: held.size, isSilent, isReader: false }
+          return { clientId, nodeId, inflight: held.size, isSilent, isReader: false }
         }),
         ...this.#state.readers.list().map(({ consumer: { clientId, nodeId }, unacknowledgedCount }) => {
-          return { clientId, nodeId, underWay: unacknowledgedCount, isSilent: false, isReader: true }
+          return { clientId, nodeId, inflight: unacknowledgedCount, isSilent: false, isReader: true }
         }),
       ],
       ...this.#counts,

@@ -425,15 +425,15 @@ export class QueueDispatcher implements SessionClient {
     const nowMs = this.#ports.clock.now()
     this.monitor.countDrops()
     this.#expire()
-    const { answerMs, deadLetters, ackTopics, connector } = this.#declaration()
+    const { ackTimeoutMs, deadLetters, ackTopics, connector } = this.#declaration()
     for (const consumer of connector === undefined ? this.#consumers.all : []) {
       if (ackTopics === true) {
         for (const item of [...consumer.held.values()])
-          if (this.#processPauses.isTimedOut(nowMs - item.sinceMs, answerMs)) this.#refuse(item, 'again')
+          if (this.#processPauses.isTimedOut(nowMs - item.sinceMs, ackTimeoutMs)) this.#refuse(item, 'again')
         continue
       }
       const { oldest } = consumer.held
-      if (oldest === undefined || !this.#processPauses.isTimedOut(nowMs - consumer.sinceMs, answerMs))
+      if (oldest === undefined || !this.#processPauses.isTimedOut(nowMs - consumer.sinceMs, ackTimeoutMs))
         continue
       consumer.isSilent = true
       this.#refuse(oldest, 'again')

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { responderSchema, responseSchema, timeSchema, totals } from './common-schemas.ts'
 import { operation, type WorkerViews, type Plain } from './operation.ts'
-import { goneNodesSchema, memberSchema } from './status.ts'
+import { offlineNodesSchema, memberSchema } from './status.ts'
 
 const NODE_ID_LENGTH_MAX = 64
 
@@ -27,7 +27,7 @@ const nodesSchema = z
     cluster: z.string(),
     nodeId: responderSchema,
     nodes: z.array(memberSchema),
-    gone: goneNodesSchema,
+    offline: offlineNodesSchema,
   })
   .describe('The members of the cluster as the responding node sees them.')
 

@@ -16,7 +16,7 @@ export const errorSchema = z
 
 /** The response fields that name the nodes or workers whose data is missing from a cluster-wide response. */
 export const coverageShape = {
-  silent: z.array(z.string()).describe('Nodes or workers that did not respond, whose data is missing.'),
+  unresponsive: z.array(z.string()).describe('Nodes or workers that did not respond, whose data is missing.'),
   outdated: z.array(z.string()).describe('Nodes whose version lacks this route, whose data is missing.'),
 }
 
@@ -32,7 +32,7 @@ export type PayloadView = z.output<z.ZodObject<typeof payloadShape>>
 /** The fields that all paginated listings have. */
 export interface ListingPage {
   readonly next: string | null
-  readonly silent?: string[] | undefined
+  readonly unresponsive?: string[] | undefined
   readonly outdated?: string[] | undefined
 }
 

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { responseSchema, timeSchema, totals } from './common-schemas.ts'
 import { operation, type WorkerViews } from './operation.ts'
-import { silentWorkersSchema } from './sessions.ts'
+import { unresponsiveWorkersSchema } from './sessions.ts'
 
 const RATE_MAX = 1_000_000
 const RATE_DEFAULT = 100
@@ -27,7 +27,7 @@ const drainStatusSchema = responseSchema('The progress of a drain.', {
     .number()
     .optional()
     .describe('The longest time for which a stopping node continues the drain.'),
-  silent: silentWorkersSchema,
+  unresponsive: unresponsiveWorkersSchema,
 })
 
 const drainRequestSchema = z.strictObject({
@@ -62,9 +62,9 @@ export const drainOps = {
 }
 
 /** Reports `drained` only if every worker responded and is drained: an unresponsive worker may still hold sessions. */
-function mergeDrain(views: WorkerViews<DrainStatusView>, silent: string[]): DrainStatusView {
+function mergeDrain(views: WorkerViews<DrainStatusView>, unresponsive: string[]): DrainStatusView {
   const isAll = (state: DrainStatusView['state']): boolean => views.every(view => view.state === state)
-  const isComplete = silent.length === 0
+  const isComplete = unresponsive.length === 0
   const waitingFor = views.find(view => view.waitingFor !== null)?.waitingFor ?? null
   const timesLeftMs = views.flatMap(view => view.timeLeftMs ?? [])
   return {
@@ -73,6 +73,6 @@ function mergeDrain(views: WorkerViews<DrainStatusView>, silent: string[]): Drai
     ...totals(views, 'connections', 'sessions', 'clientsAsked', 'sessionsMoved', 'offersRefused'),
     ...totals(views, 'messagesForMembers', 'messagesForGone'),
     state: isAll('drained') && isComplete ? 'drained' : isAll('idle') ? 'idle' : 'draining',
-    waitingFor: isComplete || isAll('idle') ? waitingFor : `a response from ${silent.join(', ')}`,
+    waitingFor: isComplete || isAll('idle') ? waitingFor : `a response from ${unresponsive.join(', ')}`,
   }
 }

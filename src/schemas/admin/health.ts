@@ -9,8 +9,11 @@ const countsShape = { connections: z.number(), sessions: z.number() }
 const reportSchema = responseSchema('The problems that one node observes, and its current client counts.', {
   ...countsShape,
   findings: z.array(z.object({ kind: kindSchema, detail: z.string() })),
-  replica: memberSchema.shape.copy,
-  silent: z.array(z.string()).optional().describe('Workers that did not respond; absent if all responded.'),
+  replica: memberSchema.shape.replica,
+  unresponsive: z
+    .array(z.string())
+    .optional()
+    .describe('Workers that did not respond; absent if all responded.'),
 })
 
 const warningSchema = z.object({

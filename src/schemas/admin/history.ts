@@ -36,7 +36,7 @@ const eventSchema = z.object({
 const clientHistorySchema = responseSchema('The recent history of a client.', {
   clientId: z.string(),
   events: z.array(eventSchema).describe('Oldest first. Each node keeps only recent events.'),
-  silent: z.array(z.string()).describe('Members that did not respond, whose events are missing.'),
+  unresponsive: z.array(z.string()).describe('Members that did not respond, whose events are missing.'),
 })
 
 const refusalsSchema = responseSchema('Recently refused connections.', {
@@ -58,7 +58,6 @@ export type ClientHistoryView = z.output<typeof clientHistorySchema>
 
 export const historyOps = {
   here: operation('GET /api/v1/history/here', {
-    formerPath: '/api/v1/story/here',
     summary: 'Show the recent history of a client on this node',
     scope: 'node',
     merge: views => ({ ...views[0], events: mergeEvents(views) }),
@@ -66,7 +65,6 @@ export const historyOps = {
     response: clientHistorySchema,
   }),
   show: operation('GET /api/v1/history', {
-    formerPath: '/api/v1/story',
     summary: 'Show the recent history of a client on all nodes',
     scope: 'cluster',
     query: sessionPathSchema,

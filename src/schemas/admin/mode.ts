@@ -66,7 +66,7 @@ const modeLoadSchema = responseSchema('The load that this node puts on etcd in e
   ...loadShape,
   writesPerSecond: z.number().describe('Transactions.'),
   logWritesPerSecond: z.number().describe('The transactions that every other member watches.'),
-  silent: z.array(z.string()).optional().describe('Workers that did not respond.'),
+  unresponsive: z.array(z.string()).optional().describe('Workers that did not respond.'),
 })
 
 const figureSchema = z.object({ estimate: z.number(), limit: z.number().nullable() })
@@ -136,7 +136,7 @@ export const modeOps = {
   }),
 }
 
-export function totalLoad(views: readonly ModeLoadView[]): Omit<ModeLoadView, 'nodeId' | 'silent'> {
+export function totalLoad(views: readonly ModeLoadView[]): Omit<ModeLoadView, 'nodeId' | 'unresponsive'> {
   return {
     windowMs: views.length === 0 ? 0 : Math.min(...views.map(({ windowMs }) => windowMs)),
     ...totals(views, 'members', 'snapshotBytes', 'historyBytes', 'writesPerSecond', 'logWritesPerSecond'),

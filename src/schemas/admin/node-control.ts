@@ -31,7 +31,7 @@ import type {
 } from './sessions.ts'
 import type { SortedSessionsQuery, SortedSessionsView } from './sorted-sessions.ts'
 
-export interface DrainStatus extends Plain<Omit<DrainStatusView, 'nodeId' | 'silent'>> {
+export interface DrainStatus extends Plain<Omit<DrainStatusView, 'nodeId' | 'unresponsive'>> {
   /** `idle`: no drain is in effect. `draining`: moving clients and sessions off. `drained`: none are left; safe to stop. */
   readonly state: DrainStatusView['state']
 }

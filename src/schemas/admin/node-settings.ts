@@ -16,7 +16,7 @@ const changeSchema = z.strictObject({
 const logLevelSchema = responseSchema('The log level of the responding node.', {
   level: z.enum(LOG_LEVELS),
   untilMs: timeSchema.nullable().describe('End of a temporary level, in Unix milliseconds.'),
-  silent: z.array(z.string()).optional().describe('Workers that did not respond.'),
+  unresponsive: z.array(z.string()).optional().describe('Workers that did not respond.'),
 })
 
 const reloadedSchema = responseSchema('The password, ACL and certificate files have been reloaded.', {
@@ -35,12 +35,12 @@ const reloadedSchema = responseSchema('The password, ACL and certificate files h
     .array(z.string())
     .optional()
     .describe('Keys that a restart would not apply either, each with its remedy.'),
-  silent: z.array(z.string()).optional().describe('Workers that failed to reload or did not respond.'),
+  unresponsive: z.array(z.string()).optional().describe('Workers that failed to reload or did not respond.'),
 })
 
 export type LogLevelView = z.output<typeof logLevelSchema>
 export type ReloadedView = z.output<typeof reloadedSchema>
-export type ReloadResult = Omit<ReloadedView, 'nodeId' | 'silent'>
+export type ReloadResult = Omit<ReloadedView, 'nodeId' | 'unresponsive'>
 
 export const nodeSettingOps = {
   logLevel: operation('GET /api/v1/log-level', {

@@ -7,9 +7,9 @@ import type { ClusterStatusView } from './status.ts'
 type Exact<T> = T extends object ? { readonly [Key in keyof T]: Exact<Exclude<T[Key], undefined>> } : T
 
 export type MemberStatus = Exact<ClusterStatusView['members'][number]>
-export type ReplicaStatus = NonNullable<MemberStatus['copy']>
+export type ReplicaStatus = NonNullable<MemberStatus['replica']>
 export type LoadStatus = NonNullable<MemberStatus['load']>
-export type OfflineNodeStatus = Exact<NonNullable<ClusterStatusView['gone']>[number]>
+export type OfflineNodeStatus = Exact<NonNullable<ClusterStatusView['offline']>[number]>
 
 export interface ClusterEvent extends Readonly<ClusterStatusView['events'][number]> {
   readonly event:
@@ -21,7 +21,7 @@ export interface ClusterEvent extends Readonly<ClusterStatusView['events'][numbe
     | 'resumed'
 }
 
-export interface ClusterStatus extends Exact<Omit<ClusterStatusView, 'leader' | 'events' | 'silent'>> {
+export interface ClusterStatus extends Exact<Omit<ClusterStatusView, 'leader' | 'events' | 'unresponsive'>> {
   readonly leader: NodeId | undefined
   readonly events: readonly ClusterEvent[]
 }

@@ -19,7 +19,7 @@ export type WorkerViews<View> = readonly [View, ...View[]]
 
 interface Merging<Input, View> {
   /** `silent` names the workers that failed or timed out. */
-  readonly merge: (views: WorkerViews<View>, silent: string[], input: Input) => View
+  readonly merge: (views: WorkerViews<View>, unresponsive: string[], input: Input) => View
   /** Returns the input for one of `count` workers. Default: the input of the request. */
   readonly divide?: (input: Input, count: number) => Input
 }
@@ -47,8 +47,6 @@ export interface TenantMapping {
 interface Declaration<S, Params = z.ZodType, Query = z.ZodType, Body = z.ZodType, Response = z.ZodType> {
   readonly summary: string
   readonly scope: S
-  /** The path under which the operation was first released. Requests and the audit log use it, because every release knows it. */
-  readonly formerPath?: string
   readonly params?: Params
   readonly query?: Query
   readonly body?: Body
@@ -127,11 +125,11 @@ export interface HttpRequest {
 }
 
 /** Divides the input between the path and the query or body. Undefined fields are left out. */
-export function requestOf({ method, path, formerPath = path, body }: Operation, input: object): HttpRequest {
+export function requestOf({ method, path, body }: Operation, input: object): HttpRequest {
   const fields = new Map(
     Object.entries(input as Record<string, string>).filter(([, value]) => value !== undefined),
   )
-  const url = formerPath.replace(/:(\w+)/g, (_, name: string) => {
+  const url = path.replace(/:(\w+)/g, (_, name: string) => {
     const value = fields.get(name) ?? ''
     fields.delete(name)
     return encodeURIComponent(value)

@@ -14,14 +14,14 @@ const statusSchema = z.object({
     .describe('Time since the oldest message was enqueued; null if the queue is empty.'),
   messages: z.number().describe('Messages that have not been acknowledged.'),
   bytes: z.number(),
-  underWay: z.number().describe('Messages in flight to consumers.'),
+  inflight: z.number().describe('Messages in flight to consumers.'),
   again: z.number().describe('Negatively acknowledged messages that await a retry.'),
   parked: z.number().describe('Dead letters that the dead-letter queue has not accepted yet.'),
   consumers: z.array(
     z.object({
       clientId: z.string(),
       nodeId: z.string().describe('The node that the consumer is connected to.'),
-      underWay: z.number(),
+      inflight: z.number(),
       isSilent: z.boolean().describe('The consumer timed out, and receives no messages until it responds.'),
       isReader: z.boolean().describe('A stream reader, which removes no messages.'),
     }),
@@ -63,13 +63,13 @@ const partitionSchema = statusSchema.extend({
     .describe('How many updates of the queue the owner has applied; absent if it runs an older release.'),
 })
 
-const silentSchema = coverageShape.silent
+const unresponsiveSchema = coverageShape.unresponsive
   .optional()
   .describe('Nodes or workers that did not respond, whose partitions are missing; absent if all responded.')
 
 const hereSchema = responseSchema('The queues that the responding node owns.', {
   queues: z.array(partitionSchema.extend({ name: z.string() })),
-  silent: silentSchema,
+  unresponsive: unresponsiveSchema,
 })
 
 const queueViewSchema = declarationSchema.extend({
@@ -91,7 +91,7 @@ const queueViewSchema = declarationSchema.extend({
 
 const queuesSchema = responseSchema('Every durable queue of the cluster.', {
   queues: z.array(queueViewSchema),
-  silent: silentSchema,
+  unresponsive: unresponsiveSchema,
 })
 
 const lookSchema = z
@@ -151,7 +151,7 @@ export const queueUpdateSchema = z
     maxBytes: queueOptions.maxBytes.unwrap(),
     maxAgeMs: queueOptions.maxAgeMs.unwrap().nullable(),
     inflightMax: queueOptions.inflightMax.unwrap(),
-    answerMs: queueOptions.answerMs.unwrap(),
+    ackTimeoutMs: queueOptions.ackTimeoutMs.unwrap(),
     attemptsMax: queueOptions.attemptsMax.unwrap(),
     deliveriesMax: queueOptions.deliveriesMax.unwrap().nullable(),
     deadLetters: queueOptions.deadLetters.unwrap().nullable(),
@@ -226,7 +226,6 @@ export const queueOps = {
     response: lookSchema,
   }),
   republish: operation('POST /api/v1/queues/:name/republish', {
-    formerPath: '/api/v1/queues/:name/put-back',
     summary: 'Republish the messages of a queue to their original topics, and remove them',
     ...change,
     response: republishSchema,

@@ -20,7 +20,7 @@ const countersSchema = z.object({
 const rulesHereSchema = z
   .object({
     members: z.array(z.object({ nodeId: z.string(), revision, rules: z.array(countersSchema) })),
-    silent: coverageShape.silent.optional(),
+    unresponsive: coverageShape.unresponsive.optional(),
   })
   .describe('The revision and counters of each worker of the responding node.')
 

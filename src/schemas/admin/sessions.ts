@@ -82,7 +82,7 @@ export const localSessionSchema = z
   })
   .describe('A session as its owner sees it.')
 
-export const silentWorkersSchema = z
+export const unresponsiveWorkersSchema = z
   .array(z.string())
   .optional()
   .describe('Nodes or workers that did not respond, whose sessions are missing.')
@@ -119,7 +119,7 @@ const sessionPageSchema = z
       .string()
       .nullable()
       .describe('Single-use cursor for the next page; null on the last page. Pages may be short or empty.'),
-    silent: silentWorkersSchema,
+    unresponsive: unresponsiveWorkersSchema,
     outdated: coverageShape.outdated.optional(),
   })
   .describe('Sessions of the responding node, or of all nodes.')
@@ -158,7 +158,7 @@ const sessionDetailsSchema = responseSchema('A session on any node.', {
     .describe(
       `The first ${limits.shownSubscriptionsMax} subscriptions and up to ${limits.shownMessagesMax} messages of each kind, if the responding node holds the session; \`local\` has the totals.`,
     ),
-  silent: silentWorkersSchema,
+  unresponsive: unresponsiveWorkersSchema,
 })
 
 export const sessionsQuerySchema = z.strictObject({

@@ -32,7 +32,7 @@ export const sortedSessionOps = {
   here: operation('GET /api/v1/sorted-sessions/here', {
     summary: 'Count and sort the sessions of this node, paginated',
     scope: 'node',
-    merge: (views, _silent, query) => ({ ...views[0], ...mergeSorted(views, query) }),
+    merge: (views, _unresponsive, query) => ({ ...views[0], ...mergeSorted(views, query) }),
     query: querySchema,
     response: pageSchema,
   }),

@@ -55,14 +55,14 @@ const replicaSchema = z.object({
     .describe('Whether acknowledgements wait for the replica to catch up (sessions.inSyncReplicasMin).'),
 })
 
-const goneSchema = z.object({
+const offlineNodeSchema = z.object({
   nodeId: z.string(),
-  copyAt: z.string().nullable().describe('The host of its in-sync replica; null if there is none.'),
+  replicaHost: z.string().nullable().describe('The host of its in-sync replica; null if there is none.'),
   isWorker: z
     .boolean()
     .optional()
     .describe('True for a worker that is down while other workers of its node are members.'),
-  isCopyAtHand: z
+  isReplicaAvailable: z
     .boolean()
     .describe(
       'Whether the replica host is a member, so that failover begins unless the node returns promptly.',
@@ -116,10 +116,10 @@ export const memberSchema = z.object({
     ),
   accessDiffers: z.boolean().describe('Whether its users or ACLs differ from those of the responding node.'),
   zone: z.string().optional().describe('Its node.zone, if set.'),
-  copy: replicaSchema
+  replica: replicaSchema
     .optional()
     .describe('The state of its replica, as last reported; absent if replication is off.'),
-  standIn: z
+  promotedReplica: z
     .string()
     .optional()
     .describe(
@@ -127,9 +127,9 @@ export const memberSchema = z.object({
     ),
 })
 
-/** The `gone` field of a response: the offline nodes or workers for whose sessions messages are kept. */
-export const goneNodesSchema = z
-  .array(goneSchema)
+/** The `offline` field of a response: the offline nodes or workers for whose sessions messages are kept. */
+export const offlineNodesSchema = z
+  .array(offlineNodeSchema)
   .optional()
   .describe('Offline nodes for whose sessions messages are kept.')
 
@@ -148,7 +148,7 @@ const clusterStatusSchema = z
     suspended: z.boolean().describe('Whether the responding node is unable to renew its lease.'),
     leader: z.string().nullable(),
     members: z.array(memberSchema),
-    gone: goneNodesSchema,
+    offline: offlineNodesSchema,
     differingSettings: z
       .array(z.object({ key: z.string(), groups: z.array(z.array(z.string())) }))
       .optional()
@@ -171,7 +171,7 @@ const clusterStatusSchema = z
       })
       .describe('Clients of the responding node.'),
     events: z.array(eventSchema).describe('The latest events of the cluster, oldest first.'),
-    silent: z
+    unresponsive: z
       .array(z.string())
       .optional()
       .describe(
@@ -252,17 +252,17 @@ export const statusOps = {
   openApi: operation('GET /api/v1/openapi.json', { summary: 'Get this OpenAPI document', scope: 'member' }),
 }
 
-function mergeCluster(views: WorkerViews<ClusterStatusView>, silent: string[]): ClusterStatusView {
+function mergeCluster(views: WorkerViews<ClusterStatusView>, unresponsive: string[]): ClusterStatusView {
   const locals = views.map(({ local }) => local)
   return {
     ...views[0],
-    ...(silent.length > 0 && { silent }),
+    ...(unresponsive.length > 0 && { unresponsive }),
     suspended: views.some(({ suspended }) => suspended),
     local: totals(locals, 'connections', 'sessions', 'queued', 'subscriptions', 'filters'),
   }
 }
 
-function mergeStatus(views: WorkerViews<NodeStatusView>, silent: string[]): NodeStatusView {
+function mergeStatus(views: WorkerViews<NodeStatusView>, unresponsive: string[]): NodeStatusView {
   const [own, ...others] = views
   const checks = own.checks.map(check => {
     const failing = views.flatMap(({ checks, cluster }) =>
@@ -276,6 +276,6 @@ function mergeStatus(views: WorkerViews<NodeStatusView>, silent: string[]): Node
     const alike = views.flatMap(view => view.checks.filter(({ name }) => name === check.name))
     return alike.find(({ warns }) => warns) ?? check
   })
-  const cluster = mergeCluster([own.cluster, ...others.map(view => view.cluster)], silent)
+  const cluster = mergeCluster([own.cluster, ...others.map(view => view.cluster)], unresponsive)
   return { ...own, ready: checks.every(({ ok }) => ok), checks, cluster }
 }

@@ -25,7 +25,7 @@ import { Scrubber, type ScrubContext, type ScrubSettings } from './scrubber.ts'
 import type { RecoverRow } from '../journal-writer.ts'
 
 interface Replicas {
-  copies(): readonly FetchRows[]
+  sources(): readonly FetchRows[]
   /** Called when replicated rows are given up. */
   onLoss?(): void
 }
@@ -42,7 +42,7 @@ export class OwnerIntegrity implements StoreIntegrity {
   readonly store: CheckedStore
   readonly report: DamageReport
   readonly settings: ScrubSettings
-  replicas: Replicas = { copies: () => [] }
+  replicas: Replicas = { sources: () => [] }
   /** True if loading failed on damage that the next start will handle. */
   shouldRestart = false
   /** See `RowRecovery`. */
@@ -112,7 +112,7 @@ export class OwnerIntegrity implements StoreIntegrity {
     this.store.isGuarding = true
     this.scrubber.start({
       shedding,
-      copies: () => this.replicas.copies(),
+      sources: () => this.replicas.sources(),
       givesUp: (damage, quality) => this.#givesUp(damage, quality),
       onUnrecoverable: async range => {
         if (isSingleKey(range) && rewrite(memory, range.from)) return this.scrubber.log.repaired(range)

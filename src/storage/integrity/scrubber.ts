@@ -41,7 +41,7 @@ export interface ScrubContext extends ScrubSettings {
 /** What differs between an owner's store and a replica. */
 interface RepairPolicy {
   readonly shedding: Pick<LoadShedding, 'backgroundTurn'> | undefined
-  copies(): readonly FetchRows[]
+  sources(): readonly FetchRows[]
   /** Decides whether to stop waiting for a good copy. May throw STORE_CORRUPT to give up the whole store. */
   givesUp(damage: PendingDamage, quality: CopyQuality): boolean
   /** Called for each deleted row, and each range that may lack rows. */
@@ -233,7 +233,7 @@ export class Scrubber {
   /** Tries each copy until one is good. */
   async #copy(damage: DamagedRange, policy: RepairPolicy): Promise<CopyQuality> {
     let best: CopyQuality = 'damaged'
-    for (const fetch of policy.copies()) {
+    for (const fetch of policy.sources()) {
       let { quality, count } = await copyRows(this.store, fetch, damage, true)
       // A damaged row that a good copy lacks has a damaged key, so the row with the true key is missing, and could be anywhere.
       if (quality === 'good' && (await this.#damagedKeys(damage)).some(isReplicated)) {
@@ -270,7 +270,7 @@ export class Scrubber {
       event: 'storage.unrepairable',
       reason,
     })
-    if (this.#policy?.copies().length !== 0) this.store.fail(error as Error)
+    if (this.#policy?.sources().length !== 0) this.store.fail(error as Error)
   }
 }
 

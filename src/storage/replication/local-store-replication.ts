@@ -53,7 +53,7 @@ export class LocalStoreReplication implements StoreReplication {
     this.#host = new ReplicaHost(context, options, this.#fetcher)
     this.#newer = archive && new NewerReplicas({ ...context, archive, held: () => this.held() })
     // Until `begin`, the replicas are unknown, and a repair must wait for them.
-    if (this.isReplicated) context.integrity.replicas = { copies: () => [async () => undefined] }
+    if (this.isReplicated) context.integrity.replicas = { sources: () => [async () => undefined] }
     transport.onFrame('copies', (from, bytes) => {
       if (!this.#take(from, bytes))
         transport.disconnect(from.nodeId, 'invalid or unexpected replication frame')
@@ -115,7 +115,7 @@ export class LocalStoreReplication implements StoreReplication {
     )
     this.#own = own
     this.#context.integrity.replicas = {
-      copies: () =>
+      sources: () =>
         own.hosts.map(
           host => (range, isContinued) =>
             this.#fetcher.fetch(host, { ...range, isContinued, isFromOwner: true }, this.#flushTo(host)),

@@ -258,7 +258,7 @@ export class ReplicaHost {
     this.#scrubbers.set(replica, scrubber)
     scrubber.start({
       shedding,
-      copies: () => [fetch],
+      sources: () => [fetch],
       givesUp: () => false,
       onUnrecoverable: range => {
         if (replicatedPartsOf(range).length > 0) scrubber.log.discarded(range)

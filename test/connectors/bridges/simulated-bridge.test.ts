@@ -10,9 +10,9 @@ describe('a bridge in a simulated cluster', () => {
   let plant: Region
   let cloud: Region
 
-  async function start(options: object, nodes = 1, copies = 1): Promise<void> {
+  async function start(options: object, nodes = 1, replicationFactor = 1): Promise<void> {
     regions = new Regions()
-    plant = await regions.add('plant', nodes, copies)
+    plant = await regions.add('plant', nodes, replicationFactor)
     cloud = await regions.add('cloud')
     await plant.apply({ name: 'up', type: 'mqtt', urls: cloud.urls, topics: BOTH, ...options })
     await regions.until(() => plant.statuses[0]?.state === 'connected')

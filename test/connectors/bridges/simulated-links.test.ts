@@ -136,7 +136,7 @@ describe('links between simulated clusters', () => {
       await us.client('fleet/before/+')
       await regions.link()
       await us.client('$share/g/fleet/shared', us.world.nodes[1])
-      const queue = { name: 'q', filters: ['fleet/queued'], maxBytes: 1e6, inflightMax: 1, answerMs: 1e4 }
+      const queue = { name: 'q', filters: ['fleet/queued'], maxBytes: 1e6, inflightMax: 1, ackTimeoutMs: 1e4 }
       void us.brokers[0]?.features.queues.declare({ ...queue, attemptsMax: 1, partitions: 2 })
       await regions.pass(2)
       for (const topic of ['fleet/before/1', 'fleet/shared', 'fleet/queued'])

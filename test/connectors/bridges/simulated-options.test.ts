@@ -10,9 +10,9 @@ describe('the options of a bridge in a simulated cluster', () => {
   let plant: Region
   let cloud: Region
 
-  async function start(nodes = 1, copies = 1): Promise<void> {
+  async function start(nodes = 1, replicationFactor = 1): Promise<void> {
     regions = new Regions()
-    plant = await regions.add('plant', nodes, copies)
+    plant = await regions.add('plant', nodes, replicationFactor)
     cloud = await regions.add('cloud')
   }
 

@@ -12,7 +12,15 @@ describe('Delayed messages in a simulated cluster under faults', function () {
   for (let seed = FROM; seed < FROM + SEEDS; seed++)
     it(`arrive if they were acknowledged, and are not early, with seed ${seed}`, async () => {
       const workers = 1 + (seed % 2)
-      const options = { seed, nodes: 3, workers, copies: 2, minutes: 1, isRoaming: true, isOperated: true }
+      const options = {
+        seed,
+        nodes: 3,
+        workers,
+        replicationFactor: 2,
+        minutes: 1,
+        isRoaming: true,
+        isOperated: true,
+      }
       const { acknowledged, findings } = await simulate<DelayOutcome>({ kind: 'delays', options })
       assert.deepEqual(findings, [])
       assert.notEqual(acknowledged, 0)

@@ -76,7 +76,7 @@ export class DelayWorld {
   }
 
   static async start(keys: object = {}, options: Partial<WorldOptions> = {}): Promise<DelayWorld> {
-    const delay = new DelayWorld(await ClusterWorld.start(options.copies ?? 1, options))
+    const delay = new DelayWorld(await ClusterWorld.start(options.replicationFactor ?? 1, options))
     assert.equal(await delay.apply(keys), 'created')
     return delay
   }

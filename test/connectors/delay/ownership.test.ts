@@ -22,7 +22,7 @@ describe('A delay connector', function () {
   }
   for (const [event, cause] of Object.entries(events))
     it(`publishes each message once, and none early, if its owner ${event}`, async () => {
-      delay = await DelayWorld.start({}, { copies: 2 })
+      delay = await DelayWorld.start({}, { replicationFactor: 2 })
       const { owner, others } = delay
       const subscriber = await delay.subscribe(others[0])
       const publisher = await delay.connect(others[1])
@@ -45,9 +45,9 @@ describe('A delay connector', function () {
       assert.deepEqual([publisher.codes, delay.status.queue.messages], [[0, 0, 0, 0], 0])
     })
 
-  for (const copies of [1, 2])
-    it(`publishes overdue messages in the order of their due times after a ${copies === 1 ? 'restart' : 'failover'}, although they are stored in another`, async () => {
-      delay = await DelayWorld.start({}, { nodes: copies, copies, latency: SLOW_LINKS })
+  for (const replicationFactor of [1, 2])
+    it(`publishes overdue messages in the order of their due times after a ${replicationFactor === 1 ? 'restart' : 'failover'}, although they are stored in another`, async () => {
+      delay = await DelayWorld.start({}, { nodes: replicationFactor, replicationFactor, latency: SLOW_LINKS })
       const { owner } = delay
       const publisher = await delay.connect(owner)
       publisher.publish('$delayed/5/valve', 'closed', { retain: true })
@@ -57,7 +57,7 @@ describe('A delay connector', function () {
       await delay.pass(2.5)
       kill(delay.world, owner.nodeId)
       await delay.pass(4)
-      if (copies === 1) owner.boot()
+      if (replicationFactor === 1) owner.boot()
       await delay.pass(10)
       assert.deepEqual(
         [delay.status.queue.done, (await delay.subscribe(delay.owner)).payloads],

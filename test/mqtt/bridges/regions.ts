@@ -39,7 +39,13 @@ export class Regions {
   readonly #connections: { readonly to: string; reset(): void }[] = []
 
   /** Starts a cluster. Its nodes have the URLs `mqtt://NAME.node-N`. */
-  async add(name: string, nodes = 1, copies = 1, workers = 1, hasDedicatedWorkers = false): Promise<Region> {
+  async add(
+    name: string,
+    nodes = 1,
+    replicationFactor = 1,
+    workers = 1,
+    hasDedicatedWorkers = false,
+  ): Promise<Region> {
     const dialOf =
       ({ clock }: DriverContext): Dial =>
       url => {
@@ -68,7 +74,7 @@ export class Regions {
       ...{
         seed: this.all.length + 1,
         nodes,
-        copies,
+        replicationFactor,
         workers,
         hasDedicatedWorkers,
         latency: LAN,

@@ -26,8 +26,8 @@ function forward(world: ClusterWorld, nodeId: string, topic: string, id: Message
  * Migrates a session from node-0 to node-1. Of each origin's messages, number 1 has reached only node-0, and number 2 only node-1. The
  * session must therefore drop a retransmission of the first, and receive one of the second.
  */
-async function migrated(origins = [FIRST], copies = 1) {
-  const world = await ClusterWorld.start(copies)
+async function migrated(origins = [FIRST], replicationFactor = 1) {
+  const world = await ClusterWorld.start(replicationFactor)
   const device = await world.subscribe('device', 'node-0', 'commands')
   device.disconnect()
   for (const incarnation of origins) {

@@ -57,7 +57,7 @@ describe('Will races:', () => {
     'a late failover keeps a newer status, although the failed node’s clock had been ahead',
     withoutClusterTime(async () => {
       world = await ClusterWorld.start(2)
-      const host = world.node('node-1').broker?.copy?.at ?? assert.fail()
+      const host = world.node('node-1').broker?.replica?.at ?? assert.fail()
       const third = host === 'node-0' ? 'node-2' : 'node-0'
       await world.subscribe('watcher', third, 'status')
       const old = await world.connect('device', 'node-1', PERSISTENT)
@@ -367,7 +367,7 @@ describe('Will races:', () => {
 
   it('a node that restarts after a long isolation without failover does not mark a connected client offline', async () => {
     world = await ClusterWorld.start(2)
-    const host = world.node('node-1').broker?.copy?.at ?? assert.fail()
+    const host = world.node('node-1').broker?.replica?.at ?? assert.fail()
     const other = host === 'node-0' ? 'node-2' : 'node-0'
     const device = await world.connect('device', 'node-1', PERSISTENT)
     device.disableReconnect()
@@ -452,7 +452,7 @@ describe('Will races:', () => {
 
   it('a will that missed the replica reaches a subscriber that fails over to a node that has seen it', async () => {
     world = await ClusterWorld.start(2)
-    const host = world.node('node-1').broker?.copy?.at ?? assert.fail()
+    const host = world.node('node-1').broker?.replica?.at ?? assert.fail()
     const third = host === 'node-0' ? 'node-2' : 'node-0'
     await world.subscribe('neighbour', third, 'status')
     const device = await world.connect('device', 'node-1', CLEAN)

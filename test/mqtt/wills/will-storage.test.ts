@@ -57,7 +57,7 @@ describe('Wills in a replicated cluster:', () => {
   }
 
   it('the replica keeps the unconfirmed will of a session that has ended', async () => {
-    const host = world.node('node-1').broker?.copy?.at ?? assert.fail()
+    const host = world.node('node-1').broker?.replica?.at ?? assert.fail()
     const other = host === 'node-0' ? 'node-2' : 'node-0'
     await world.subscribe('remote', other, 'w/+')
     await connect('node-1', { willDelaySeconds: 600 })

@@ -91,7 +91,7 @@ describe('a drain just after the crash of another node', () => {
     it(`waits for a postponed failover on the ${role}`, async () => {
       const world = await ClusterWorld.start(2)
       const failed = world.node('node-1')
-      const host = failed.broker!.copy!.at!
+      const host = failed.broker!.replica!.at!
       const sender = host === 'node-0' ? 'node-2' : 'node-0'
       ;(await world.subscribe('device', 'node-1', 'commands')).disconnect()
       failed.shouldRestart = false

@@ -35,8 +35,8 @@ class DrainHarness {
   askedOthers = 0
   /** How a member answers an offer. */
   answer: (clientId: ClientId, nodeId: NodeId) => boolean | Promise<boolean> = () => true
-  offersUnderWay = 0
-  offersUnderWayMax = 0
+  offersInFlight = 0
+  offersInFlightMax = 0
   readonly drain: Drain
 
   constructor() {
@@ -87,10 +87,10 @@ class DrainHarness {
       ownership: {
         async offer(clientId, nodeId) {
           harness.offers.push({ clientId, nodeId, atMs: harness.clock.now() })
-          harness.offersUnderWay++
-          harness.offersUnderWayMax = Math.max(harness.offersUnderWayMax, harness.offersUnderWay)
+          harness.offersInFlight++
+          harness.offersInFlightMax = Math.max(harness.offersInFlightMax, harness.offersInFlight)
           const isTaken = await harness.answer(clientId, nodeId)
-          harness.offersUnderWay--
+          harness.offersInFlight--
           if (isTaken) sessions.delete(clientId)
           return isTaken
         },
@@ -225,7 +225,7 @@ describe('Drain (an offer asks another member to take an offline session)', () =
     node.start()
     await node.clock.advance(10_000)
     assert.equal(node.state, 'drained')
-    assert.equal(node.offersUnderWayMax, limits.drainOffersInFlightMax)
+    assert.equal(node.offersInFlightMax, limits.drainOffersInFlightMax)
   })
 
   it('offers sessions to one member at a time in large batches, and still spreads them evenly', async () => {
@@ -245,10 +245,10 @@ describe('Drain (an offer asks another member to take an offline session)', () =
     node.start({ offlineSessions: 'yield' })
     const requests = node.clock.repeat(20, () => node.drain.noteRequest('a returning client'))
     await node.clock.advance(3000)
-    assert.ok(node.offers.length > 0 && node.offersUnderWayMax <= 8, `${node.offersUnderWayMax} at once`)
+    assert.ok(node.offers.length > 0 && node.offersInFlightMax <= 8, `${node.offersInFlightMax} at once`)
     requests.cancel()
     await node.clock.advance(4000)
-    assert.equal(node.offersUnderWayMax, limits.drainOffersInFlightMax)
+    assert.equal(node.offersInFlightMax, limits.drainOffersInFlightMax)
   })
 
   it('keeps outstanding offers below half of their limit when the members take only 20 sessions per second', async () => {
@@ -259,10 +259,10 @@ describe('Drain (an offer asks another member to take an offline session)', () =
     node.clock.repeat(50, () => waiting.shift()?.(true))
     node.start()
     await node.clock.advance(20_000)
-    node.offersUnderWayMax = 0
+    node.offersInFlightMax = 0
     await node.clock.advance(20_000)
     assert.ok(node.offers.length > 700, `${node.offers.length} offers`)
-    assert.ok(node.offersUnderWayMax < limits.drainOffersInFlightMax / 2, `${node.offersUnderWayMax} at once`)
+    assert.ok(node.offersInFlightMax < limits.drainOffersInFlightMax / 2, `${node.offersInFlightMax} at once`)
   })
 
   it('offers a refused session to another member with backoff, and reports it', async () => {

@@ -20,10 +20,10 @@ describe('A node with an offline session (replicated, unless stated otherwise)',
   let history: History
   let home: SimNode
 
-  async function begin(copies: number, nodes = 3): Promise<void> {
+  async function begin(replicationFactor: number, nodes = 3): Promise<void> {
     const latency = { baseMs: 0.2, jitterMs: 0.1, tailShare: 0, tailMs: 0, bytesPerMs: 100_000 }
     const gossip = { lost: 0, doubled: 0, delayMs: 1 }
-    world = new World({ seed: 1, nodes, copies, latency, gossip, isDetailed: false })
+    world = new World({ seed: 1, nodes, replicationFactor, latency, gossip, isDetailed: false })
     history = new History()
     home = world.node('node-0')
     for (const node of world.nodes) node.boot()
@@ -131,7 +131,7 @@ describe('A node with an offline session (replicated, unless stated otherwise)',
       home.boot()
       await world.clock.advance(3 * READY_MS)
       assert.deepEqual(holders(), ['node-0'])
-      assert.deepEqual([home.broker?.copy, other.broker?.copy], [{ at: 'node-1' }, { at: 'node-0' }])
+      assert.deepEqual([home.broker?.replica, other.broker?.replica], [{ at: 'node-1' }, { at: 'node-0' }])
       await connect('device', 'node-0')
       assert.equal(history.deliveries.length, 1)
     })
@@ -188,7 +188,7 @@ describe('A node with an offline session (replicated, unless stated otherwise)',
     await world.clock.advance(3000)
     publisher.publish('devices/7/command', 1)
     await world.clock.advance(90_000)
-    assert.deepEqual(home.broker?.copy, { at: 'node-2' })
+    assert.deepEqual(home.broker?.replica, { at: 'node-2' })
     home.loseMachine()
     await world.clock.advance(3000 + FAILOVER_MS)
     await connect('device', 'node-2')

@@ -12,7 +12,7 @@ const QUEUE = {
   filters: ['a'],
   maxBytes: 2 ** 30,
   inflightMax: 10,
-  answerMs: 4000,
+  ackTimeoutMs: 4000,
   attemptsMax: 3,
 }
 const SETTLE_MS = 8000
@@ -22,8 +22,8 @@ describe('a node in a critical shortage', function () {
   let world: ClusterWorld
   let publisher: SimClient
 
-  async function start(options: Partial<WorldOptions> = {}, copies = 1): Promise<void> {
-    world = await ClusterWorld.start(copies, options)
+  async function start(options: Partial<WorldOptions> = {}, replicationFactor = 1): Promise<void> {
+    world = await ClusterWorld.start(replicationFactor, options)
     publisher = await world.connect('p', 'node-0')
   }
 

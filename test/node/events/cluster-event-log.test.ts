@@ -32,7 +32,7 @@ describe('ClusterEventLog', () => {
 
   it('reports the join of a promoted replica as a failover', () => {
     const log = new ClusterEventLog(new VirtualClock(), silentLogger)
-    log.membersChanged([{ ...member('a', 4, 'draining'), standIn: 'b' }])
+    log.membersChanged([{ ...member('a', 4, 'draining'), promotedReplica: 'b' }])
     assert.equal(log.events[0]?.detail, 'incarnation 4, draining, failover: replica promoted on b')
   })
 
@@ -43,7 +43,7 @@ describe('ClusterEventLog', () => {
       warn: message => void warnings.push(message),
     })
     const full = Array.from({ length: limits.membersMax }, (_, i) => member(`n${i}`, i + 1, 'ready'))
-    log.membersChanged([...full, { ...member('a', 1000, 'draining'), standIn: 'n0' }])
+    log.membersChanged([...full, { ...member('a', 1000, 'draining'), promotedReplica: 'n0' }])
     assert.equal(warnings.length, 0)
     log.membersChanged([...full, member('b', 1001, 'joining')])
     log.membersChanged([...full, member('b', 1001, 'ready')])

@@ -19,8 +19,9 @@ describe('NodeEventReporter (all members pick the same one, the reporter, to sen
 
   /** Passes a member list to the `NodeEventReporter` of every listed member, except promoted replicas and unlinked nodes. */
   const show = (...members: Member[]): void => {
-    for (const { nodeId, standIn } of members)
-      if (standIn === undefined && !unlinked.has(nodeId)) reporters.get(nodeId)?.membersChanged(members)
+    for (const { nodeId, promotedReplica } of members)
+      if (promotedReplica === undefined && !unlinked.has(nodeId))
+        reporters.get(nodeId)?.membersChanged(members)
   }
 
   const start = (...members: Member[]): string[] => {
@@ -49,14 +50,14 @@ describe('NodeEventReporter (all members pick the same one, the reporter, to sen
   it('reports a failed node once, although its promoted replica joins and leaves under the same id', () => {
     start(a, b, c)
     show(a, b)
-    show(a, b, member('c', { incarnation: 2, standIn: 'a', state: 'draining' }))
+    show(a, b, member('c', { incarnation: 2, promotedReplica: 'a', state: 'draining' }))
     show(a, b)
     assert.deepEqual(events, ['a: node.left c'])
   })
 
   it('does not choose a promoted replica, which has no webhooks, as the reporter', () => {
     start(a, b, c)
-    const promoted = member('a', { incarnation: 2, standIn: 'b', state: 'draining' })
+    const promoted = member('a', { incarnation: 2, promotedReplica: 'b', state: 'draining' })
     show(promoted, b, c)
     show(promoted, b)
     assert.deepEqual(events, ['b: node.left a', 'b: node.left c'])

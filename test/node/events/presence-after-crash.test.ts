@@ -38,14 +38,14 @@ describe('presence events of a node that crashes or restarts', function () {
     return client
   }
 
-  async function start(copies: number): Promise<void> {
+  async function start(replicationFactor: number): Promise<void> {
     const latency = { baseMs: 0.2, jitterMs: 0.1, tailShare: 0, tailMs: 0, bytesPerMs: 100_000 }
     const gossip = { lost: 0, doubled: 0, delayMs: 1 }
     const queues = [{ ...queueSchema.parse({ name: 'q' }), partitions: 6 }]
     world = new World({
       seed: 1,
       nodes: 3,
-      copies,
+      replicationFactor,
       latency,
       gossip,
       queues,

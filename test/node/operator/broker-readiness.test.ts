@@ -103,9 +103,9 @@ describe('brokerReadiness', () => {
   })
 
   it('stays ready with a lagging replica and reports since when; omits the check without replication', () => {
-    const copyOf = (copy: View['copy']): string | undefined =>
-      brokerReadiness({ ...well, copy }).find(({ name }) => name === 'copy')?.detail
-    assert.deepEqual(failing({ copy: { at: 'b', behindSinceMs: 0 } }), [])
+    const copyOf = (replica: View['replica']): string | undefined =>
+      brokerReadiness({ ...well, replica }).find(({ name }) => name === 'copy')?.detail
+    assert.deepEqual(failing({ replica: { at: 'b', behindSinceMs: 0 } }), [])
     assert.match(copyOf({ at: 'b', behindSinceMs: 0 }) ?? '', /warning: .* 1970-01-01T00.*the replica on b/)
     assert.match(copyOf({ behindSinceMs: 0 }) ?? '', /warning: .*no member on another machine/)
     assert.equal(copyOf({ at: 'b' }), 'the replica on b is in sync')

@@ -81,7 +81,7 @@ describe('A node on etcd', function () {
       const node = await start(config)
       await until(async () => {
         const { entry } = await connection.coordinationStore.get(keys.replicaRecord('a'))
-        return entry !== undefined && decodeReplicaRecord(entry)?.copies.length === 1
+        return entry !== undefined && decodeReplicaRecord(entry)?.replicas.length === 1
       })
       await node.stop()
     })

@@ -30,10 +30,17 @@ describe('A node that restarts after a crash', function () {
     await rm(directory, { recursive: true })
   })
 
-  async function record(disk: string, standIn?: string): Promise<void> {
-    const copies = standIn === undefined ? [{ nodeId: 'b', name: 'copy' }] : []
-    const generation = standIn === undefined ? 1 : 2
-    const value = encodeReplicaRecord({ nonce: disk, epoch: 1, generation, disks: [disk], standIn, copies })
+  async function record(disk: string, promotedReplica?: string): Promise<void> {
+    const replicas = promotedReplica === undefined ? [{ nodeId: 'b', name: 'copy' }] : []
+    const generation = promotedReplica === undefined ? 1 : 2
+    const value = encodeReplicaRecord({
+      nonce: disk,
+      epoch: 1,
+      generation,
+      disks: [disk],
+      promotedReplica,
+      replicas,
+    })
     const success = [{ type: 'put', key: keys.replicaRecord('a'), value }] as const
     await coordination.coordinationStore.transact({ compare: [], success, failure: [] })
   }

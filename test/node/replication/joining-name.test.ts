@@ -26,9 +26,9 @@ describe('A starting node', () => {
   async function record(
     nodeId: string,
     disks: readonly string[],
-    has: Partial<ReplicaRecord> = nodeId === 'a' ? { standIn: 'b' } : {},
+    has: Partial<ReplicaRecord> = nodeId === 'a' ? { promotedReplica: 'b' } : {},
   ): Promise<void> {
-    const value = encodeReplicaRecord({ nonce: 'x', epoch: 1, generation: 2, disks, copies: [], ...has })
+    const value = encodeReplicaRecord({ nonce: 'x', epoch: 1, generation: 2, disks, replicas: [], ...has })
     const success = [{ type: 'put', key: keys.replicaRecord(nodeId), value }] as const
     await cluster.settled(b.store.transact({ compare: [], success, failure: [] }))
   }
@@ -52,7 +52,7 @@ describe('A starting node', () => {
     const diskMark = { epoch: 1, generation: 3 }
     assert.equal(await cluster.settled(join('a', diskMark)), 'a')
     // The node has been failed over since the restore.
-    await record('a', ['disk of the copy'], { epoch: 2, standIn: 'b' })
+    await record('a', ['disk of the copy'], { epoch: 2, promotedReplica: 'b' })
     assert.equal(await cluster.settled(join('a', diskMark)), 'a.2')
   })
 
@@ -76,7 +76,7 @@ describe('A starting node', () => {
 
   it('is refused while the same node is running elsewhere', async () => {
     await cluster.start('a')
-    await record('a', ['disk of a'], { copies: [{ nodeId: 'b', name: 'copy' }] })
+    await record('a', ['disk of a'], { replicas: [{ nodeId: 'b', name: 'copy' }] })
     await assert.rejects(cluster.settled(join()), { code: 'NODE_ID_TAKEN' })
   })
 })

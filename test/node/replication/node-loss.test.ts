@@ -18,16 +18,24 @@ describe('A client of a replicated node', function () {
   let replicaHost: SimNode
   let other: SimNode
 
-  async function begin(copiesMin: number): Promise<void> {
+  async function begin(inSyncReplicasMin: number): Promise<void> {
     const latency = { baseMs: 0.2, jitterMs: 0.1, tailShare: 0, tailMs: 0, bytesPerMs: 100_000 }
     const gossip = { lost: 0, doubled: 0, delayMs: 1 }
-    world = new World({ seed: 1, nodes: 3, copies: 2, copiesMin, latency, gossip, isDetailed: false })
+    world = new World({
+      seed: 1,
+      nodes: 3,
+      replicationFactor: 2,
+      inSyncReplicasMin,
+      latency,
+      gossip,
+      isDetailed: false,
+    })
     history = new History()
     ;[home, replicaHost, other] = world.nodes as unknown as readonly [SimNode, SimNode, SimNode]
     for (const node of world.nodes) node.boot()
     await world.clock.advance(READY_MS)
-    assert.equal(home.broker?.copy?.at, replicaHost.nodeId)
-    assert.equal(home.broker.copy.behindSinceMs, undefined)
+    assert.equal(home.broker?.replica?.at, replicaHost.nodeId)
+    assert.equal(home.broker.replica.behindSinceMs, undefined)
   }
 
   beforeEach(() => begin(1))
@@ -171,14 +179,14 @@ describe('A client of a replicated node', function () {
       world.conditions.block(home.nodeId, replicaHost.nodeId)
       publisher.publish('t', 1)
       await world.clock.advance(8000)
-      assert.deepEqual([publisher.outstanding, home.broker?.copy?.isAwaited], [1, true])
+      assert.deepEqual([publisher.outstanding, home.broker?.replica?.isAwaited], [1, true])
       assert.match(
         home.broker?.readiness().find(({ name }) => name === 'copy')?.detail ?? '',
         /acknowledgements are blocked/,
       )
       world.conditions.unblock(home.nodeId, replicaHost.nodeId)
       await world.clock.advance(8000)
-      assert.deepEqual([publisher.outstanding, home.broker?.copy], [0, { at: replicaHost.nodeId }])
+      assert.deepEqual([publisher.outstanding, home.broker?.replica], [0, { at: replicaHost.nodeId }])
     })
 
     it('resumes its session elsewhere when the node is lost while its replica is lagging', async () => {
@@ -198,7 +206,7 @@ describe('A client of a replicated node', function () {
       loseNode(replicaHost)
       publisher.publish('t', 1)
       await world.clock.advance(BACK_MS)
-      assert.deepEqual([publisher.outstanding, home.broker?.copy], [0, { at: other.nodeId }])
+      assert.deepEqual([publisher.outstanding, home.broker?.replica], [0, { at: other.nodeId }])
     })
   })
 })

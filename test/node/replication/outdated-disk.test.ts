@@ -19,8 +19,8 @@ describe('A replicated node that restarts', function () {
   let oldReplica: DiskSnapshot['entries']
 
   /** Gives `owner` an offline session with two messages, of which `snapshot` and `oldReplica` have only the first. */
-  async function start(copies = 2, afterSnapshot?: () => Promise<void>): Promise<void> {
-    world = await ClusterWorld.start(copies)
+  async function start(replicationFactor = 2, afterSnapshot?: () => Promise<void>): Promise<void> {
+    world = await ClusterWorld.start(replicationFactor)
     owner = world.node('node-0')
     subscriber = await world.subscribe('subscriber', owner.nodeId, 't')
     subscriber.disconnect()
@@ -28,7 +28,7 @@ describe('A replicated node that restarts', function () {
     await publish()
     snapshot = owner.snapshot()
     await afterSnapshot?.()
-    host = world.node(owner.broker?.copy?.at ?? '')
+    host = world.node(owner.broker?.replica?.at ?? '')
     oldReplica = new Map(host.replicaDisks.of(owner.nodeId)?.entries)
     await publish()
     publisher.disconnect()
@@ -51,7 +51,7 @@ describe('A replicated node that restarts', function () {
     return world.receivedBy('subscriber')
   }
 
-  const isInSync = (): boolean => owner.isReady && owner.broker?.copy?.behindSinceMs === undefined
+  const isInSync = (): boolean => owner.isReady && owner.broker?.replica?.behindSinceMs === undefined
   const logged = (event: string): boolean =>
     world.trace.lines.some(line => line.includes(`"event":"${event}"`))
   const hasSecondMessage = (rows: ReadonlyMap<string, Uint8Array> | undefined): boolean =>
@@ -70,9 +70,9 @@ describe('A replicated node that restarts', function () {
     owner.boot()
   }
 
-  for (const copies of [2, 3])
-    it(`recovers its last write from a replica after a crash, with a replication factor of ${copies}`, async () => {
-      await start(copies)
+  for (const replicationFactor of [2, 3])
+    it(`recovers its last write from a replica after a crash, with a replication factor of ${replicationFactor}`, async () => {
+      await start(replicationFactor)
       owner.rollBack(snapshot)
       assert.deepEqual(await received(), [BEFORE, AFTER])
       assert.ok(logged('failover.requested') && !logged('replica.set-aside'))

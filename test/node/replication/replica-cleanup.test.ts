@@ -34,9 +34,9 @@ describe('A hosted replica', () => {
       ...{ nodeId: 'b', clock: cluster.clock, random: new SeededRandom(1), logger: silentLogger },
       ...{ store: b.store, keys: coordinationKeys('test'), coordinator: b.coordinator },
       replication: {
-        held: () => kept.filter(copy => !released.has(copy)),
-        release: copy => {
-          released.add(copy)
+        held: () => kept.filter(replica => !released.has(replica)),
+        release: replica => {
+          released.add(replica)
           return new MemoryStore(cluster)
         },
       },
@@ -56,16 +56,16 @@ describe('A hosted replica', () => {
   afterEach(() => unneeded.stop())
 
   /** Sets the replica record of `a` and the replica status that `a` announces. */
-  async function record(copy: typeof COPY | undefined, told: MemberReplica): Promise<void> {
+  async function record(replica: typeof COPY | undefined, told: MemberReplica): Promise<void> {
     const replicaRecord = await cluster.settled(a.coordinator.openReplicaRecord())
-    replicaRecord?.want(copy === undefined ? [] : [copy])
-    a.coordinator.presence.describe({ copy: told })
+    replicaRecord?.want(replica === undefined ? [] : [replica])
+    a.coordinator.presence.describe({ replica: told })
     await cluster.advance(200)
   }
 
   const recorded = (): readonly string[] => {
     const entry = cluster.service.state.get('/grapevine/test/copies/a')
-    return ((entry && decodeReplicaRecord(entry))?.copies ?? []).map(({ name }) => name)
+    return ((entry && decodeReplicaRecord(entry))?.replicas ?? []).map(({ name }) => name)
   }
 
   it('is kept while its owner replicates to this host, even if it lags', async () => {

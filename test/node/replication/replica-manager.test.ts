@@ -87,7 +87,7 @@ describe('The replica of a node', () => {
 
   it('is announced to the other members with its host and the start of any lag', async () => {
     meet(member('c'))
-    const told = (): unknown => a.coordinator.members.find(({ nodeId }) => nodeId === 'b')?.copy
+    const told = (): unknown => a.coordinator.members.find(({ nodeId }) => nodeId === 'b')?.replica
     replication.setInSync(true)
     await cluster.advance(10_000)
     assert.deepEqual([copies.status, told()], [{ at: 'c' }, { at: 'c' }])
@@ -126,7 +126,7 @@ describe('The replica of a node', () => {
 
   it('moves soon after its host is failed over, since a promoted replica hosts no replicas', async () => {
     meet(member('a'), member('c'))
-    meet(member('a'), member('c', { standIn: 'a' }))
+    meet(member('a'), member('c', { promotedReplica: 'a' }))
     await cluster.advance(2500)
     assert.equal(replication.replicaHost, 'a')
   })

@@ -8,7 +8,7 @@ const DOWN_MS = 15_000
 describe('A node that returns after its session was taken over and the coordination store was restored from a backup', function () {
   this.timeout(180_000)
 
-  for (const [copies, takeover] of [
+  for (const [replicationFactor, takeover] of [
     [2, 'resumed after a failover'],
     [1, 'replaced by a Clean Start without replication'],
   ] as const) {
@@ -19,7 +19,7 @@ describe('A node that returns after its session was taken over and the coordinat
       ['after', READY_MS],
     ] as const) {
       it(`neither reclaims the session nor publishes its will (${takeover}, backup taken ${backup} that, return ${returnMs} ms after the restore)`, async () => {
-        const world = await ClusterWorld.start(copies)
+        const world = await ClusterWorld.start(replicationFactor)
         const home = world.node('node-0')
         await world.subscribe('observer', 'node-1', 'w/#')
         const old = await world.subscribe('device', 'node-0', 'devices/7/#', {
@@ -30,13 +30,15 @@ describe('A node that returns after its session was taken over and the coordinat
         home.crash('killed by the test')
         old.dropConnection(false)
         await world.clock.advance(DOWN_MS)
-        const device = await world.subscribe('device', 'node-2', 'devices/7/#', { cleanStart: copies === 1 })
+        const device = await world.subscribe('device', 'node-2', 'devices/7/#', {
+          cleanStart: replicationFactor === 1,
+        })
         await world.clock.advance(2000)
         assert.deepEqual(world.holdersOf('device'), ['node-2'])
         const connection = world.history.connections.at(-1)
         const wills = world.receivedBy('observer')
         // Clean Start ends the old session, which publishes its will once. Resuming the session cancels the will.
-        assert.equal(wills.length, copies === 1 ? 1 : 0)
+        assert.equal(wills.length, replicationFactor === 1 ? 1 : 0)
         if (backup === 'after') world.backUpStore()
 
         world.replaceStore('backup')

@@ -21,7 +21,7 @@ describe('A session on a promoted replica', function () {
   beforeEach(async () => {
     const latency = { baseMs: 0.2, jitterMs: 0.1, tailShare: 0, tailMs: 0, bytesPerMs: 100_000 }
     const gossip = { lost: 0, doubled: 0, delayMs: 1 }
-    world = new World({ seed: 1, nodes: 4, copies: 2, latency, gossip, isDetailed: false })
+    world = new World({ seed: 1, nodes: 4, replicationFactor: 2, latency, gossip, isDetailed: false })
     history = new History()
     ;[home, host, ...others] = world.nodes as [SimNode, SimNode, ...SimNode[]]
     for (const node of world.nodes) node.boot()
@@ -36,7 +36,7 @@ describe('A session on a promoted replica', function () {
     setState('draining')
     lose(home)
     await world.clock.advance(8000)
-    assert.equal(record()?.standIn, host.nodeId)
+    assert.equal(record()?.promotedReplica, host.nodeId)
     await publish()
   })
 
@@ -89,18 +89,18 @@ describe('A session on a promoted replica', function () {
   }
 
   it('is replicated to another machine, and survives the loss of the node that runs the promoted replica', async () => {
-    const secondHost = record()?.copies[0]?.nodeId
+    const secondHost = record()?.replicas[0]?.nodeId
     assert.ok(others.some(({ nodeId }) => nodeId === secondHost))
     lose(host)
     await assertNothingLost()
-    assert.equal(record()?.standIn, secondHost)
+    assert.equal(record()?.promotedReplica, secondHost)
   })
 
   it('fails over to the second replica if the first one’s host crashes and restarts, because that host may have lost writes', async () => {
-    const secondHost = record()?.copies[0]?.nodeId
+    const secondHost = record()?.replicas[0]?.nodeId
     host.crash('killed by the test')
     await assertNothingLost()
-    assert.equal(record()?.standIn, secondHost)
+    assert.equal(record()?.promotedReplica, secondHost)
   })
 
   it('migrates to the failed node if that node rejoins, under a new member id but with its configured name', async () => {
@@ -118,13 +118,13 @@ describe('A session on a promoted replica', function () {
   })
 
   it('stays on the restarted first replica host if the second replica host is down', async () => {
-    const secondHost = world.node(record()?.copies[0]?.nodeId ?? '')
+    const secondHost = world.node(record()?.replicas[0]?.nodeId ?? '')
     others = [secondHost, ...others.filter(node => node !== secondHost)]
     host.crash('killed by the test')
     secondHost.shouldRestart = false
     secondHost.crash('killed by the test')
     await world.clock.advance(40_000)
-    assert.equal(record()?.standIn, host.nodeId)
+    assert.equal(record()?.promotedReplica, host.nodeId)
     secondHost.boot()
     await assertNothingLost()
   })

@@ -4,10 +4,10 @@ import type { Member } from '../../../core/ports/membership.ts'
 import { watchSilentOwners } from '../../../src/node/replication/silent-owners.ts'
 
 describe('A replica host', () => {
-  const owner = { nodeId: 'a', state: 'ready', copy: { at: 'b' } } as const
+  const owner = { nodeId: 'a', state: 'ready', replica: { at: 'b' } } as const
 
   async function suspects(
-    members: Pick<Member, 'nodeId' | 'state' | 'copy'>[],
+    members: Pick<Member, 'nodeId' | 'state' | 'replica'>[],
     silentMs: number,
     isLinked = true,
     isRunning = false,
@@ -71,6 +71,6 @@ describe('A replica host', () => {
   it('does not suspect a node that has stopped, is starting, or replicates elsewhere', async () => {
     assert.equal(await suspects([], 5000), false)
     assert.equal(await suspects([{ ...owner, state: 'joining' }], 5000), false)
-    assert.equal(await suspects([{ ...owner, copy: { at: 'c' } }], 5000), false)
+    assert.equal(await suspects([{ ...owner, replica: { at: 'c' } }], 5000), false)
   })
 })

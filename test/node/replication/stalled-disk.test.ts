@@ -14,8 +14,11 @@ describe('A node whose disk stalls', function () {
   let publisher: SimClient
 
   /** Gives `owner` an offline session with one message. The publisher is on the last node. */
-  async function start(copies: number, options: Partial<WorldOptions> = { nodes: 2 }): Promise<void> {
-    world = await ClusterWorld.start(copies, options)
+  async function start(
+    replicationFactor: number,
+    options: Partial<WorldOptions> = { nodes: 2 },
+  ): Promise<void> {
+    world = await ClusterWorld.start(replicationFactor, options)
     owner = world.node('node-0')
     const subscriber = await world.subscribe('subscriber', owner.nodeId, 't')
     subscriber.disconnect()
@@ -43,13 +46,13 @@ describe('A node whose disk stalls', function () {
     assert.deepEqual(world.receivedBy('subscriber'), expected)
   }
 
-  for (const [name, copies, options] of [
+  for (const [name, replicationFactor, options] of [
     ['one replica', 2, { nodes: 2 }],
-    ['two replicas, of which one is required', 3, { nodes: 3, copiesMin: 2 }],
+    ['two replicas, of which one is required', 3, { nodes: 3, inSyncReplicasMin: 2 }],
     ['workers', 2, { nodes: 2, workers: 2 }],
   ] as const)
     it(`fails over within a minute and returns without an alarm, with ${name}`, async () => {
-      await start(copies, options)
+      await start(replicationFactor, options)
       const workers = owner.workerIds.map(id => world.node(id))
       for (const { disk } of workers) disk.volume.hang('reads and writes')
       await publish()
@@ -157,7 +160,7 @@ describe('A node whose disk stalls', function () {
   })
 
   it('promotes no replica until its disk responds', async () => {
-    await start(3, { nodes: 3, copiesMin: 2 })
+    await start(3, { nodes: 3, inSyncReplicasMin: 2 })
     await world.clock.advance(1000)
     for (const { disk } of world.nodes.slice(1)) disk.volume.hang()
     await until(() => !world.nodes.slice(1).some(node => node.isReady), 20_000)
@@ -171,13 +174,13 @@ describe('A node whose disk stalls', function () {
 
   it('is no drain target, but keeps the replica that it hosts through a brief stall', async () => {
     await start(2, { nodes: 3 })
-    const host = world.node(owner.broker?.copy?.at ?? '')
+    const host = world.node(owner.broker?.replica?.at ?? '')
     const isTarget = (): boolean => owner.broker!.control.drainStatus().targets.includes(host.nodeId)
     host.disk.volume.hang()
     await until(() => !isTarget(), 25_000)
     host.disk.volume.resume()
     await until(isTarget, 10_000)
-    assert.equal(owner.broker?.copy?.at, host.nodeId)
+    assert.equal(owner.broker?.replica?.at, host.nodeId)
   })
 
   it('does not count a pause of its process as a stall', async () => {

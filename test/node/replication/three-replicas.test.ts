@@ -21,7 +21,7 @@ describe('A node with a replication factor of 3 and a minimum of 2 in sync', fun
 
   /** Starts a cluster in which `home` holds an offline session with one message. */
   async function start(nodes: number): Promise<void> {
-    world = await ClusterWorld.start(3, { nodes, copiesMin: 2 })
+    world = await ClusterWorld.start(3, { nodes, inSyncReplicasMin: 2 })
     home = world.node('node-0')
     assert.equal(listed().length, 2)
     ;[first, second] = listed().map(host => world.node(host)) as [SimNode, SimNode]
@@ -39,7 +39,7 @@ describe('A node with a replication factor of 3 and a minimum of 2 in sync', fun
   }
 
   function listed(): string[] {
-    return record()?.copies.map(({ nodeId }) => nodeId) ?? []
+    return record()?.replicas.map(({ nodeId }) => nodeId) ?? []
   }
 
   const until = (isDone: () => boolean, withinMs: number) =>
@@ -60,8 +60,8 @@ describe('A node with a replication factor of 3 and a minimum of 2 in sync', fun
   /** Loses `home`, and returns the host that has just promoted its replica, and the other host. */
   async function failOver(): Promise<[winner: SimNode, loser: SimNode]> {
     lose(home)
-    await until(() => record()?.standIn !== undefined, 6000)
-    return record()?.standIn === first.nodeId ? [first, second] : [second, first]
+    await until(() => record()?.promotedReplica !== undefined, 6000)
+    return record()?.promotedReplica === first.nodeId ? [first, second] : [second, first]
   }
 
   /** A node that announces `draining` is sent no sessions, so they stay on the promoted replica. */
@@ -93,7 +93,7 @@ describe('A node with a replication factor of 3 and a minimum of 2 in sync', fun
       await publish(STALL_MS_MAX)
       await publish()
       assert.deepEqual(listed(), [second.nodeId])
-      const { at, behindSinceMs, replicas = [] } = home.broker?.copy ?? {}
+      const { at, behindSinceMs, replicas = [] } = home.broker?.replica ?? {}
       assert.deepEqual([at, behindSinceMs], [second.nodeId, undefined])
       assert.deepEqual(
         replicas.map(replica => [replica.at, replica.behindSinceMs !== undefined]),
@@ -109,7 +109,7 @@ describe('A node with a replication factor of 3 and a minimum of 2 in sync', fun
     for (const host of [first, second]) world.conditions.block(host.nodeId, home.nodeId)
     publisher.publish('t', 1)
     await world.clock.advance(2500)
-    assert.deepEqual([publisher.outstanding, listed().length, home.broker?.copy?.isAwaited], [1, 2, true])
+    assert.deepEqual([publisher.outstanding, listed().length, home.broker?.replica?.isAwaited], [1, 2, true])
     world.conditions.unblock(second.nodeId, home.nodeId)
     await until(() => publisher.outstanding === 0, 3000)
     assert.deepEqual(listed(), [second.nodeId])
@@ -132,10 +132,10 @@ describe('A node with a replication factor of 3 and a minimum of 2 in sync', fun
 
   it('reports both replicas to operators', async () => {
     await start(3)
-    const { copy } = first.broker?.clusterStatus().members[0] ?? {}
-    assert.deepEqual(copy?.hosts, listed())
+    const { replica } = first.broker?.clusterStatus().members[0] ?? {}
+    assert.deepEqual(replica?.hosts, listed())
     assert.deepEqual(
-      copy.replicas,
+      replica.replicas,
       listed().map(at => ({ at, behindSinceMs: null })),
     )
     const detail = (): string => home.broker?.readiness().find(({ name }) => name === 'copy')?.detail ?? ''
@@ -168,7 +168,10 @@ describe('A node with a replication factor of 3 and a minimum of 2 in sync', fun
     }
     const [winner, loser] = await failOver()
     await world.clock.advance(30_000)
-    assert.deepEqual([record()?.generation, record()?.standIn, listed()], [2, winner.nodeId, [loser.nodeId]])
+    assert.deepEqual(
+      [record()?.generation, record()?.promotedReplica, listed()],
+      [2, winner.nodeId, [loser.nodeId]],
+    )
     loaded.resolve()
     await assertNothingLost()
   })
@@ -234,11 +237,14 @@ describe('A node with a replication factor of 3 and a minimum of 2 in sync', fun
   it('changes its replication factor with a restart', async () => {
     await start(3)
     publisher.disconnect()
-    for (const copies of [2, 3]) {
-      Object.assign(world, { copies })
+    for (const replicationFactor of [2, 3]) {
+      Object.assign(world, { replicationFactor })
       home.restart('keep')
       await world.clock.advance(8000)
-      assert.deepEqual([listed().length, home.broker?.copy?.behindSinceMs], [copies - 1, undefined])
+      assert.deepEqual(
+        [listed().length, home.broker?.replica?.behindSinceMs],
+        [replicationFactor - 1, undefined],
+      )
     }
     lose(home)
     await assertNothingLost()

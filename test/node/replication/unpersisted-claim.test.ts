@@ -23,7 +23,7 @@ describe('A session whose claim reached the coordination store, but neither the 
     // The restart makes the next CONNECT write a new claim, although the node already owns the session.
     home.restart('keep')
     await world.clock.advance(2 * READY_MS)
-    assert.deepEqual([world.holdersOf('device'), home.broker?.copy], [['node-0'], { at: 'node-1' }])
+    assert.deepEqual([world.holdersOf('device'), home.broker?.replica], [['node-0'], { at: 'node-1' }])
 
     const key = coordinationKeys(world.cluster).session('device')
     const revision = (): number => world.service.state.get(key)?.modRevision ?? 0

@@ -14,7 +14,7 @@ export class ClusterWorld extends World {
 
   /** `copies` is the replication factor. `prepare` runs before the nodes boot. */
   static async start(
-    copies: number,
+    replicationFactor: number,
     options: Partial<WorldOptions> = {},
     prepare?: (world: ClusterWorld) => void,
   ): Promise<ClusterWorld> {
@@ -23,7 +23,7 @@ export class ClusterWorld extends World {
     const world = new ClusterWorld({
       seed: 1,
       nodes: 3,
-      copies,
+      replicationFactor,
       latency,
       gossip,
       isDetailed: false,

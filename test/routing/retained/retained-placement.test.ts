@@ -112,7 +112,7 @@ describe('payloads of large retained messages', () => {
     })
 
     it('stay on the node where they were published until the third holder has them', async () => {
-      describeMembers(index => ({ wantsThreeCopies: index === 0 }))
+      describeMembers(index => ({ hasReplicationFactorThree: index === 0 }))
       const third = others.find(({ placement }) => placement.keepsHere(TOPIC, LARGE.length))
       assert(third !== undefined)
       const ingress = others.find(node => node !== third)!
@@ -122,7 +122,7 @@ describe('payloads of large retained messages', () => {
       assert.deepEqual([ingress.holds(TOPIC), third.holds(TOPIC)], [true, false])
       kill(third)
       const restarted = await restart(third)
-      describeMembers(index => ({ wantsThreeCopies: index === 0 }))
+      describeMembers(index => ({ hasReplicationFactorThree: index === 0 }))
       await settle()
       assert.deepEqual([ingress.holds(TOPIC), restarted.holds(TOPIC)], [false, true])
     })

@@ -8,15 +8,15 @@ const costs: StoreCosts = { perWrite: 0, perTransaction: 0.9, perClaim: 0.1, ext
 
 describe('modelClaims, a queueing model of the etcd transactions that claim sessions', () => {
   it('executes single claims sequentially when a log write has no fixed cost', async () => {
-    const { perSecond, p50 } = await modelClaims({ how: 'single', load: { underWay: 16 } }, costs)
+    const { perSecond, p50 } = await modelClaims({ how: 'single', load: { inflight: 16 } }, costs)
     assert.ok(Math.abs(perSecond - 1000) < 20, String(perSecond))
     assert.ok(p50 > 14 && p50 < 16.01, String(p50))
   })
 
   it('shares each slow log write among pending claims, so that throughput rises with the claims in flight', async () => {
     const slow = { ...costs, perWrite: 8 }
-    const few = await modelClaims({ how: 'single', load: { underWay: 4 } }, slow)
-    const many = await modelClaims({ how: 'single', load: { underWay: 16 } }, slow)
+    const few = await modelClaims({ how: 'single', load: { inflight: 4 } }, slow)
+    const many = await modelClaims({ how: 'single', load: { inflight: 16 } }, slow)
     // All claims in flight complete in two log writes of 8 ms, plus 1 ms per claim: 20 ms for four claims, 32 ms for sixteen.
     assert.ok(Math.abs(few.perSecond - 200) < 10, String(few.perSecond))
     assert.ok(Math.abs(many.perSecond - 500) < 25, String(many.perSecond))
@@ -31,7 +31,7 @@ describe('modelClaims, a queueing model of the etcd transactions that claim sess
   })
 
   it('exceeds 8,500 claims per second with batching, at costs that allow 1,000 per second without batching', async () => {
-    const { perSecond } = await modelClaims({ how: 'batched', load: { underWay: 500 } }, costs)
+    const { perSecond } = await modelClaims({ how: 'batched', load: { inflight: 500 } }, costs)
     assert.ok(perSecond > 8500 && perSecond <= 9450, String(perSecond))
   })
 })
@@ -48,8 +48,8 @@ describe('storeCosts', () => {
     set('etcd.writeMsP99', 8)
     const made = storeCosts({ ...shippedConstants, values })
     const low = await modelClaims({ how: 'single', load: { perSecond: 10 } }, made)
-    const single = await modelClaims({ how: 'single', load: { underWay: 64 } }, made)
-    const batched = await modelClaims({ how: 'batched', load: { underWay: 1000 } }, made)
+    const single = await modelClaims({ how: 'single', load: { inflight: 64 } }, made)
+    const batched = await modelClaims({ how: 'batched', load: { inflight: 1000 } }, made)
     assert.ok(Math.abs(low.p50 - 8) < 0.1, String(low.p50))
     assert.ok(Math.abs(single.perSecond - 400) < 20, String(single.perSecond))
     assert.ok(Math.abs(batched.perSecond - 4000) < 400, String(batched.perSecond))

@@ -11,24 +11,32 @@ const blocks = [
   { nodes: 3, isRoaming: true, from: 1, seeds: 8 },
   { nodes: 3, isRoaming: true, from: 1, seeds: 3, keptFaults: [] },
   { nodes: 3, isRoaming: true, isOperated: true, from: 1, seeds: 8 },
-  { nodes: 3, isRoaming: true, hasQueues: true, copies: 2, from: 1, seeds: 8 },
-  { nodes: 3, isRoaming: true, hasPowerCuts: true, copies: 2, from: 1, seeds: 4 },
-  { nodes: 3, isRoaming: true, hasRetained: true, minutes: 2, copies: 2, from: 1, seeds: 3 },
-  { nodes: 3, isRoaming: true, isOperated: true, hasDevices: true, copies: 2, from: 1, seeds: 4 },
+  { nodes: 3, isRoaming: true, hasQueues: true, replicationFactor: 2, from: 1, seeds: 8 },
+  { nodes: 3, isRoaming: true, hasPowerCuts: true, replicationFactor: 2, from: 1, seeds: 4 },
+  { nodes: 3, isRoaming: true, hasRetained: true, minutes: 2, replicationFactor: 2, from: 1, seeds: 3 },
+  { nodes: 3, isRoaming: true, isOperated: true, hasDevices: true, replicationFactor: 2, from: 1, seeds: 4 },
   {
     nodes: 5,
     isRoaming: true,
     isOperated: true,
     hasQueues: true,
-    copies: 3,
-    copiesMin: 2,
+    replicationFactor: 3,
+    inSyncReplicasMin: 2,
     from: 3_100_000,
     seeds: 1,
   },
-  { nodes: 3, isRoaming: true, isOperated: true, hasConnectors: true, copies: 2, from: 1, seeds: 1 },
-  { nodes: 3, isRoaming: true, hasDeviceStatus: true, copies: 2, from: 4, seeds: 3 },
+  {
+    nodes: 3,
+    isRoaming: true,
+    isOperated: true,
+    hasConnectors: true,
+    replicationFactor: 2,
+    from: 1,
+    seeds: 1,
+  },
+  { nodes: 3, isRoaming: true, hasDeviceStatus: true, replicationFactor: 2, from: 4, seeds: 3 },
   // Seed 31 has a shortage with small outboxes, and seed 32 a hung disk. Both faults outlast every deadline.
-  { nodes: 3, isRoaming: true, diskFaults: 'only' as const, copies: 2, from: 31, seeds: 2 },
+  { nodes: 3, isRoaming: true, diskFaults: 'only' as const, replicationFactor: 2, from: 31, seeds: 2 },
   {
     nodes: 3,
     workers: 2,
@@ -36,7 +44,7 @@ const blocks = [
     hasSharedIndex: true,
     hasDeviceStatus: true,
     hasRetained: true,
-    copies: 2,
+    replicationFactor: 2,
     from: 1,
     seeds: 1,
   },
@@ -58,7 +66,7 @@ export function testChaosSeeds(part: 'first' | 'remaining'): void {
     if (range.seeds === 0) continue
     const without = block.keptFaults?.length === 0 ? ', with no faults injected' : ''
     const disks = 'diskFaults' in block ? ', with full and hung disks' : ''
-    const nodeLoss = 'copies' in block && disks === '' ? ', with permanent node loss' : ''
+    const nodeLoss = 'replicationFactor' in block && disks === '' ? ', with permanent node loss' : ''
     const operated = block.isOperated === true ? ', with operator actions' : ''
     const queues = block.hasQueues === true ? ', with durable queues' : ''
     const connectors = block.hasConnectors === true ? ', with connectors' : ''

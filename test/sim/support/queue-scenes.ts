@@ -56,7 +56,7 @@ const scenes = {
     return { left: stage.statusOf(queue)?.messages, slow: stage.got('slow'), got: stage.got('w') }
   },
 
-  /** The consumer acknowledges the first message after twice the acknowledgement timeout (`answerMs`), and the others immediately. */
+  /** The consumer acknowledges the first message after twice the acknowledgement timeout (`ackTimeoutMs`), and the others immediately. */
   async 'the only consumer is late'(stage: Stage) {
     const queue = await stage.declare({ inflightMax: 1 })
     const worker = stage.client(
@@ -135,7 +135,7 @@ const scenes = {
     const publisher = await stage.publish(stage.ownerOf(queue), queue, 1)
     await stage.delete(queue)
     await stage.pass(1)
-    await stage.declare({ name: 'jobs', answerMs: 60_000 })
+    await stage.declare({ name: 'jobs', ackTimeoutMs: 60_000 })
     publisher.publish(`$queue/${queue}/topic`, 1)
     await stage.pass(10)
     return { left: stage.statusOf(queue)?.messages, got: stage.got('w') }
@@ -176,7 +176,7 @@ const scenes = {
     return { before, after, got: stage.got('w').length }
   },
 
-  /** The consumer holds five of nine messages in three partitions and needs two thirds of `answerMs` for each. */
+  /** The consumer holds five of nine messages in three partitions and needs two thirds of `ackTimeoutMs` for each. */
   async 'a slow consumer of several partitions'(stage: Stage) {
     const queue = await stage.declare({ partitions: 3 })
     await stage.publish(stage.world.node('node-0'), queue, 9)
@@ -320,7 +320,7 @@ const scenes = {
   },
 
   async 'a consumer goes to another node'(stage: Stage) {
-    const queue = await stage.declare({ answerMs: 60_000 })
+    const queue = await stage.declare({ ackTimeoutMs: 60_000 })
     let isBusy = true
     const worker = stage.client('w', () => (isBusy ? held : done), queue)
     worker.connect('node-0')

@@ -6,7 +6,13 @@ import type { WorldOptions } from '../../../sim/world/environment.ts'
 import type { SimNode } from '../../../sim/world/sim-node.ts'
 import { World } from '../../../sim/world/world.ts'
 
-export const defaults = { filters: [], maxBytes: 2 ** 30, inflightMax: 10, answerMs: 3000, attemptsMax: 5 }
+export const defaults = {
+  filters: [],
+  maxBytes: 2 ** 30,
+  inflightMax: 10,
+  ackTimeoutMs: 3000,
+  attemptsMax: 5,
+}
 
 export type Answer = (payload: string) => ConsumerResponse | undefined
 
@@ -19,7 +25,7 @@ export class Stage {
   readonly #history = new History()
 
   constructor(
-    copies: number,
+    replicationFactor: number,
     nodes = 2,
     queues: readonly QueueOptions[] = [],
     options: Partial<WorldOptions> = {},
@@ -32,7 +38,7 @@ export class Stage {
       latency,
       gossip,
       isDetailed: false,
-      copies,
+      replicationFactor,
       queues,
       ...options,
     })

@@ -18,7 +18,7 @@ function partitions(stage: Stage, name: string) {
     .filter(one => one.name === name)
 }
 
-function total(stage: Stage, name: string, field: 'messages' | 'underWay' | 'parked'): number {
+function total(stage: Stage, name: string, field: 'messages' | 'inflight' | 'parked'): number {
   return partitions(stage, name).reduce((sum, status) => sum + status[field], 0)
 }
 
@@ -45,7 +45,7 @@ export const updateScenes = {
   },
 
   async 'inflightMax changes under a consumer of three partitions'(stage: Stage) {
-    const queue = await stage.declare({ partitions: 3, inflightMax: 6, answerMs: 60_000 })
+    const queue = await stage.declare({ partitions: 3, inflightMax: 6, ackTimeoutMs: 60_000 })
     const node = stage.ownerOf(queue)
     const publisher = await connected(stage, 'p', node)
     stage.client('w', () => undefined, queue).connect(node.nodeId)
@@ -56,7 +56,7 @@ export const updateScenes = {
       await stage.pass(1)
       await publish(stage, publisher, `$queue/${queue}/a`, 60)
       await stage.pass(2)
-      held.push(total(stage, queue, 'underWay'))
+      held.push(total(stage, queue, 'inflight'))
     }
     return { held }
   },
@@ -124,7 +124,7 @@ export const updateScenes = {
 
   async 'three nodes update a queue at once'(stage: Stage) {
     const queue = await stage.declare()
-    const changes = [{ answerMs: 7000 }, { attemptsMax: 7 }, { inflightMax: 7 }]
+    const changes = [{ ackTimeoutMs: 7000 }, { attemptsMax: 7 }, { inflightMax: 7 }]
     const outcomes = stage.world.nodes.map(async ({ broker }, index) =>
       broker?.features.queues.update(queue, changes[index] ?? {}),
     )
@@ -132,8 +132,8 @@ export const updateScenes = {
     return {
       outcomes: await Promise.all(outcomes),
       known: stage.world.nodes.map(({ broker }) => {
-        const { answerMs, attemptsMax, inflightMax } = broker?.features.queues.declared()[0] ?? {}
-        return [answerMs, attemptsMax, inflightMax]
+        const { ackTimeoutMs, attemptsMax, inflightMax } = broker?.features.queues.declared()[0] ?? {}
+        return [ackTimeoutMs, attemptsMax, inflightMax]
       }),
     }
   },

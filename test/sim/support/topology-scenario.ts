@@ -43,8 +43,10 @@ export function runTopologyScenario(
   options: TopologyOptions,
   onProgress: (share: number) => void,
 ): Promise<ChaosResult> {
-  return runChaos({ copies: 2, ...options, minutes: MINUTES_MAX, isRoaming: true }, undefined, context =>
-    new TopologyScenario(context).play(options.incarnations, onProgress),
+  return runChaos(
+    { replicationFactor: 2, ...options, minutes: MINUTES_MAX, isRoaming: true },
+    undefined,
+    context => new TopologyScenario(context).play(options.incarnations, onProgress),
   )
 }
 
@@ -180,7 +182,7 @@ class TopologyScenario {
     await this.#until(
       'all replicas are in sync',
       nodes,
-      ({ broker }) => broker?.copy?.at !== undefined && broker.copy.behindSinceMs === undefined,
+      ({ broker }) => broker?.replica?.at !== undefined && broker.replica.behindSinceMs === undefined,
     )
   }
 

@@ -15,7 +15,7 @@ describe('simulated machines with workers', () => {
     const members = world.node('node-0').broker?.coordinator.members ?? []
     assert.deepEqual(
       members
-        .map(member => [member.nodeId, machineOf(member), world.node(member.nodeId).broker?.copy?.at])
+        .map(member => [member.nodeId, machineOf(member), world.node(member.nodeId).broker?.replica?.at])
         .sort(),
       [
         ['node-0', 'node-0', 'node-1'],

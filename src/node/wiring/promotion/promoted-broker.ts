@@ -170,8 +170,8 @@ async function openBroker(
       dataDirId: disk,
       lockId: undefined,
       isRenamed: false,
-      standIn: hostOptions.nodeId,
-      standInMachine: workers?.[0] ?? configuredId,
+      promotedReplica: hostOptions.nodeId,
+      promotedReplicaMachine: workers?.[0] ?? configuredId,
     },
   )
   closers.add(() => broker.stop())
