@@ -17,7 +17,8 @@ import {
   drainPromotedReplica,
   noReplicaStores,
 } from '../../replication/promoted-replica.ts'
-import { QUERIES_PER_CHECK, type ResourceMonitor } from '../../resource-monitor.ts'
+import { QUERIES_PER_CHECK } from '../../memory/memory-monitor.ts'
+import type { ResourceMonitor } from '../../resource-monitor.ts'
 import { Closers } from '../closers.ts'
 import type { NodeHooks } from '../node-hooks.ts'
 import { openFailoverMesh } from './failover-mesh.ts'
