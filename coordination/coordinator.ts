@@ -4,7 +4,7 @@
  * This file wires the components in dependency order, drives the node's lifecycle and fans out shared events. It does
  * not open links (an `onMembersChanged` listener updates the transport) and closes neither the store nor the transport.
  */
-import { PROTOCOL_LEVEL, supports } from '../core/capabilities.ts'
+import { PROTOCOL_LEVEL } from '../core/capabilities.ts'
 import { errorMessage, type GrapevineError } from '../core/errors.ts'
 import type { ClientId, Incarnation, NodeId } from '../core/ids.ts'
 import { limits } from '../core/limits.ts'
@@ -206,7 +206,6 @@ export class Coordinator {
         isOver,
         hasLeftPermanently: id => this.knownNodes.hasLeftPermanently(id),
         mayOwnUnknownSessions: id => epoch.awaited.includes(id),
-        doAllMembersSupport: feature => membership.withPending().every(member => supports(member, feature)),
       },
       memberHorizonMs,
       failoverGraceMs: leaseTtlMs,

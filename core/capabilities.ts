@@ -2,31 +2,21 @@
 import type { NodeId } from './ids.ts'
 
 /** Announced in the member record and in each link's hello. Releases up to 0.3.0 announce none, which is level 0. */
-export const PROTOCOL_LEVEL = 4
+export const PROTOCOL_LEVEL = 5
 
 /** The oldest release that can share a cluster with this one, and its protocol level. */
-export const OLDEST_PEER_RELEASE = '0.6.0'
-const OLDEST_PEER_LEVEL = 3
+export const OLDEST_PEER_RELEASE = '0.7.0'
+const OLDEST_PEER_LEVEL = 4
 
-/** A new capability takes the next release's `protocolLevel`. Delete it, with its checks, once `OLDEST_PEER_RELEASE` has it. */
-export const capabilities = {
-  /** The member refuses members that are older than release 0.6.0 (PROTOCOL 2.4). */
-  releaseCheck: { protocolLevel: 4 },
-  /** The member gives a moved backlog only to clients that receive it at QoS ≥ 1 and accept its size (PROTOCOL 12.6). */
-  backlogRecipients: { protocolLevel: 4 },
-  /** The member reads the filters in a HOLD frame (routing/WIRE.md). */
-  holdFilters: { protocolLevel: 4 },
-  /** The member can load a replica in which shared payloads include their messages' properties (PROTOCOL 1.15). */
-  sharedProperties: { protocolLevel: 4 },
-  /** The member reads the latest join in the last frame of a migration tail (coordination/WIRE.md). */
-  tailJoin: { protocolLevel: 4 },
-  /** The member reads the records of former members, and stops if the leader has ended its incarnation (PROTOCOL 7.5). */
-  memberHorizon: { protocolLevel: 4 },
-  /** The member reads merged acknowledgements among relayed frames (PROTOCOL 8.8). */
-  mergedAcknowledgements: { protocolLevel: 4 },
-  /** The member reads ABSENT frames from the source of its retained index (routing/WIRE.md). */
-  absentBytes: { protocolLevel: 4 },
-} as const
+interface Requirement {
+  readonly protocolLevel: number
+}
+
+/**
+ * The features that `OLDEST_PEER_RELEASE` lacks. A row has the form `name: { protocolLevel: 5 }`, with the level of the release that
+ * introduces it. Delete the row, with its checks, once `OLDEST_PEER_RELEASE` has the feature.
+ */
+export const capabilities = {} satisfies Record<string, Requirement>
 
 export type Capability = keyof typeof capabilities
 
@@ -43,9 +33,15 @@ export function isSupportedRelease({ protocolLevel = 0 }: Announced): boolean {
   return protocolLevel >= OLDEST_PEER_LEVEL
 }
 
+/** True if the member refuses every release that this one refuses (PROTOCOL 2.4). */
+export function refusesUnsupportedReleases({ protocolLevel = 0 }: Announced): boolean {
+  return protocolLevel >= PROTOCOL_LEVEL
+}
+
 /** Checks a member record, which is available while the link is down. */
 export function supports({ protocolLevel = 0 }: Announced, capability: Capability): boolean {
-  return protocolLevel >= capabilities[capability].protocolLevel
+  const required: Requirement = capabilities[capability]
+  return protocolLevel >= required.protocolLevel
 }
 
 /** The capabilities in each peer's latest hello. A transport makes it its first `PeerListener`, so the others find it current. */

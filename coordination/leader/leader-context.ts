@@ -1,4 +1,3 @@
-import type { Capability } from '../../core/capabilities.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
 import type { Timeline } from '../../core/timeline.ts'
@@ -20,7 +19,6 @@ export interface Liveness {
   hasLeftPermanently(nodeId: NodeId): boolean
   /** True if the node has not reclaimed its sessions since the store was replaced. */
   mayOwnUnknownSessions(nodeId: NodeId): boolean
-  doAllMembersSupport(capability: Capability): boolean
 }
 
 export interface LeaderContext extends Omit<CoordinationContext, 'nodeId'> {

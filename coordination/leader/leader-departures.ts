@@ -4,7 +4,6 @@
  *
  * Invariant: every write finds the node unregistered, and its incarnation key and replica record unchanged since the decision.
  */
-import { supports } from '../../core/capabilities.ts'
 import type { NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type {
@@ -78,8 +77,7 @@ export class LeaderDepartures {
     if (awaitsFailover && !node.isRetired) return false
     const mayOwnSessions = census.sessionsOfNode.has(nodeId) || liveness.mayOwnUnknownSessions(nodeId)
     const isRetired = node.isRetired || (!mayOwnSessions && clock.now() >= this.#mayForgetAtMs)
-    // Release 0.6.0 is fenced only by a higher incarnation, for which the members would discard an offline node's routes.
-    if (!isRetired && (isOver || !supports(node, 'memberHorizon'))) return false
+    if (!isRetired && isOver) return false
     if (!(await deaths.isFenced(term, node))) return false
     const last = isRetired ? incarnation + 1 : incarnation
     const value = encodeIncarnation({
@@ -107,7 +105,7 @@ export class LeaderDepartures {
       .filter(({ nodeId }) => !census.sessionsOfNode.has(nodeId))
       .filter(({ nodeId }) => !inUse.some(other => other.nodeId.startsWith(`${nodeId}.`)))
       .sort((a, b) => b.entry.modRevision - a.entry.modRevision)
-    // Release 0.6.0 records no time.
+    // A record that release 0.6.0 wrote has no time.
     const isOld = ({ endedAtMs = 0 }: KnownNode): boolean =>
       timeline.pastAt(endedAtMs) + memberHorizonMs <= timeline.now()
     return ended.filter((node, index) => index >= limits.retiredNodesMax || isOld(node))
@@ -115,12 +113,8 @@ export class LeaderDepartures {
 
   /** Replaces a retired node's keys with the record of a former member. Returns true if it has. */
   async archive(term: LeaderTerm, node: KnownNode): Promise<boolean> {
-    const { keys, liveness } = this.#context
-    if (!liveness.doAllMembersSupport('memberHorizon')) return false
+    const { keys } = this.#context
     const { replicas: record, compare } = await this.#read(term, node)
-    // A process of release 0.6.0 does not read that record. Unless it was drained, it may return and need its keys.
-    const mayReturn = node.isForgotten || record?.promotedReplica !== undefined
-    if (mayReturn && !supports(node, 'memberHorizon')) return false
     return (await term.write(compare, archiveWrites(keys, node.nodeId, node, record))) !== undefined
   }
 

@@ -1,6 +1,10 @@
 /** The rules for members of a release that is too old to share a cluster with this one (PROTOCOL 2.4). */
 import { pause } from '../../core/backoff.ts'
-import { isSupportedRelease, OLDEST_PEER_RELEASE, supports } from '../../core/capabilities.ts'
+import {
+  isSupportedRelease,
+  OLDEST_PEER_RELEASE,
+  refusesUnsupportedReleases,
+} from '../../core/capabilities.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Member } from '../../core/ports/membership.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
@@ -36,7 +40,7 @@ export async function checkMemberReleases(context: Context, leaseTtlMs: number):
 /** An old node that the cluster already refuses cannot become ready, and must not keep upgraded nodes from restarting. */
 function blockingMembers(members: readonly Member[]): Member[] {
   const unsupported = members.filter(member => !isSupportedRelease(member))
-  const areRefused = members.some(member => supports(member, 'releaseCheck'))
+  const areRefused = members.some(refusesUnsupportedReleases)
   return areRefused ? unsupported.filter(({ state }) => state === 'ready') : unsupported
 }
 

@@ -35,7 +35,10 @@ export interface IncarnationRecord {
   readonly isNew?: boolean | undefined
   /** When the node was retired, or its incarnation was ended, in ms by the writer's wall clock. */
   readonly endedAtMs?: number | undefined
-  /** That of the node's last own process, which a promoted replica leaves unchanged. Releases up to 0.6.0 write none. */
+  /**
+   * The level of the node's last own process, which a promoted replica leaves unchanged. Only a leader of release 0.7.0 acts on it: it
+   * applies the member horizon in full only to a node with level 4 or higher.
+   */
   readonly protocolLevel?: number | undefined
   /** The sequence of the incarnation's interest when it last registered again (PROTOCOL 7.1). Releases up to 0.6.0 write none. */
   readonly rejoinSequence?: number | undefined

@@ -26,7 +26,7 @@ export const TAIL_BYTE = 2
 
 /** Progress states of a tail frame, sent as the index in this list. */
 export const tailEnds: readonly TailFrame['end'][] = ['more', 'caught-up', 'complete', 'complete']
-/** Like `complete`, and followed by the latest member join that the sender has seen. */
+/** `complete`, followed by the latest member join that the sender has seen. Release 0.7.0 sends code 2, without it, while the link is down. */
 export const COMPLETE_WITH_JOIN = 3
 
 export interface TailPorts {
@@ -38,8 +38,8 @@ export interface TailPorts {
   readonly turns: TailTurns
   /** A linked node reports unprompted (frame `routed`) when every node routes a migrated session to it. Polling is then only a fallback. */
   isLinked(nodeId: NodeId): boolean
-  /** Returns the latest member join seen here, or undefined if that node cannot read it in a tail. */
-  lastJoinFor(nodeId: NodeId): FencingToken | undefined
+  /** Returns the latest member join seen here. */
+  lastJoin(): FencingToken
   /** True if this node has seen every member that had joined by that epoch and revision. */
   hasSeen(join: FencingToken): boolean
   /** Lengthens the intervals of polls and retries; see migration-timeouts.ts. */
@@ -177,11 +177,12 @@ export class TransferTail implements WaitingTail {
   }
 
   #writeEnd(isAll: boolean): void {
-    const isComplete = isAll && this.#phase === 'ending'
-    const join = isComplete ? this.#ports.lastJoinFor(this.#to) : undefined
-    if (join !== undefined) this.#writer.uint8(COMPLETE_WITH_JOIN).double(join.epoch).double(join.revision)
-    else if (isComplete) this.#writer.uint8(tailEnds.indexOf('complete'))
-    else this.#writer.uint8(tailEnds.indexOf(isAll && this.#phase === 'caught-up' ? 'caught-up' : 'more'))
+    if (isAll && this.#phase === 'ending') {
+      const { epoch, revision } = this.#ports.lastJoin()
+      this.#writer.uint8(COMPLETE_WITH_JOIN).double(epoch).double(revision)
+      return
+    }
+    this.#writer.uint8(tailEnds.indexOf(isAll && this.#phase === 'caught-up' ? 'caught-up' : 'more'))
   }
 
   /** Called when every node routes to the new owner. `lastJoin` is the latest member join that the new owner has seen. */
@@ -350,7 +351,7 @@ export class TransferTail implements WaitingTail {
   }
 }
 
-/** Validates a frame's `lastJoin`: the epoch and revision of the latest member join that the sender has seen. Older releases omit it. */
+/** Validates a frame's `lastJoin`: the epoch and revision of the latest member join that the sender has seen. */
 export const isJoin = optional(objectOf({ epoch: isCount, revision: isCount }))
 
 /** Returns how many messages go into one frame. The last of them may take it beyond `limits.tailFrameBytes`. */

@@ -78,8 +78,6 @@ export class SessionTransfer {
       ...context,
       outcomes: this.outcomes,
       isLinked: (nodeId: NodeId) => transport.isUp(nodeId),
-      lastJoinFor: (nodeId: NodeId) =>
-        transport.capabilities.supports(nodeId, 'tailJoin') ? context.lastJoin() : undefined,
     }
     this.owner = new TransferOwner(ownerPorts, owned, sessions)
     channel.onType('request', (from, fields) => this.#onRequest(from, fields))

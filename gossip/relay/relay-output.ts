@@ -8,7 +8,7 @@ import {
   type Envelope,
   type MergedAcknowledgement,
 } from '../wire/envelope-codec.ts'
-import { beginEnvelopes, encodeApplied } from '../wire/interest-frame-codec.ts'
+import { beginEnvelopes } from '../wire/interest-frame-codec.ts'
 
 /** A frame of this size is sent without waiting for the flush. */
 const FRAME_BYTES = 56 * 1024
@@ -49,7 +49,7 @@ export class RelayOutput {
       return
     }
     frame.open.set(target, acknowledgement)
-    if (open !== undefined) this.#write(hop, frame.writer, open)
+    if (open !== undefined) writeAcknowledgement(frame.writer, open)
     this.#sendIfFull(hop, frame)
   }
 
@@ -61,7 +61,7 @@ export class RelayOutput {
     this.#isFlushDue = false
     for (const [hop, { writer, open }] of this.#pending) {
       this.#pending.delete(hop)
-      for (const acknowledgement of open.values()) this.#write(hop, writer, acknowledgement)
+      for (const acknowledgement of open.values()) writeAcknowledgement(writer, acknowledgement)
       this.#send(hop, writer)
     }
   }
@@ -70,15 +70,6 @@ export class RelayOutput {
     if (!this.#isFlushDue) this.#scheduleFlush(() => this.flush())
     this.#isFlushDue = true
     return this.#pending.getOrInsertComputed(hop, () => ({ writer: beginEnvelopes(), open: new Map() }))
-  }
-
-  #write(hop: NodeId, writer: ByteWriter, acknowledgement: MergedAcknowledgement): void {
-    if (this.#transport.capabilities.supports(hop, 'mergedAcknowledgements'))
-      return writeAcknowledgement(writer, acknowledgement)
-    const { target, sequence, members } = acknowledgement
-    const frame = encodeApplied(target, sequence)
-    for (const origin of members)
-      writeEnvelope(writer, { channel: 'interest', origin, targets: [target], frame })
   }
 
   #sendIfFull(hop: NodeId, frame: PendingFrame): void {

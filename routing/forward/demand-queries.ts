@@ -30,13 +30,12 @@ export class DemandQueries {
     this.#components = components
   }
 
-  /** Resolves with undefined if the node does not respond, or runs a release that could lose the messages. */
+  /** Resolves with undefined if the node does not respond. */
   async ask(nodeId: NodeId, query: DemandQuery): Promise<Demand | undefined> {
     const { transport, clock } = this.#components
     for (const [paused, untilMs] of this.#pausedUntilMs)
       if (clock.now() >= untilMs) this.#pausedUntilMs.delete(paused)
     if (this.#pausedUntilMs.has(nodeId)) return undefined
-    if (!transport.capabilities.supports(nodeId, 'backlogRecipients')) return undefined
     const id = ++this.#lastId
     if (!transport.send(nodeId, 'forward', encodeDemandQuery(id, query))) return undefined
     const { promise, resolve } = Promise.withResolvers<Demand | undefined>()

@@ -356,8 +356,7 @@ class RemotePublisher implements HeldPublisher {
 
   hold(filters: HoldFilters): void {
     if (this.#count++ > 0) return
-    const readsFilters = this.#transport.capabilities.supports(this.#nodeId, 'holdFilters')
-    this.#send(encodeHold({ sequence: this.#sequence, filters: readsFilters ? filters : [] }))
+    this.#send(encodeHold({ sequence: this.#sequence, filters }))
   }
 
   releaseHold(): void {

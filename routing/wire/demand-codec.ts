@@ -22,7 +22,7 @@ export interface Demand {
 }
 
 export function isDemandFrame(kind: number | undefined): boolean {
-  return kind === frameKind.askDemand || kind === frameKind.askDemandUnsized || kind === frameKind.demand
+  return kind === frameKind.askDemand || kind === frameKind.demand
 }
 
 export function encodeDemandQuery(id: number, { group, filter, messages }: DemandQuery): Uint8Array {
@@ -39,7 +39,7 @@ export function decodeDemandQuery(frame: Uint8Array): (DemandQuery & { readonly 
     messages: reader.list(() => ({
       ticket: reader.uint32(),
       topic: reader.text(),
-      packetBytes: frame[0] === frameKind.askDemand ? reader.uint32() : 0,
+      packetBytes: reader.uint32(),
     })),
   }))
 }

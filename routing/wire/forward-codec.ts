@@ -11,7 +11,7 @@ import type { TraceContext } from '../../core/ports/tracing.ts'
 import type { QoS } from '../../core/qos.ts'
 import { eligibility, type Eligibility } from '../../core/shared-members.ts'
 
-/** Kind 1 is reserved: it was a PUBLISH without message ids. */
+/** Kinds 1 and 18 are reserved. */
 export const frameKind = {
   accept: 2,
   resume: 3,
@@ -35,8 +35,6 @@ export const frameKind = {
   hasSpace: 17,
   /** Asks which waiting messages of a shared subscription the members on the peer could take. A `demand` frame responds. */
   askDemand: 20,
-  /** The `askDemand` of release 0.6.0, which lacks the messages' sizes. */
-  askDemandUnsized: 18,
   demand: 19,
 } as const
 
@@ -135,9 +133,9 @@ export function encodePublish(
 
 /** Separates a group name from the optional hash of the publisher's client id (`sticky` strategy). No group name contains it. */
 const KEY_MARK = '\0'
-/** Precedes the target's `Eligibility`: which members may receive the message. Older versions ignore this mark and the text after it. */
+/** Precedes the target's `Eligibility`: which members may receive the message. */
 const AMONG_MARK = '~'
-/** Follows the hash if the publication `isBacklog`. Release 0.6.0 ignores it. */
+/** Follows the hash if the publication `isBacklog`. */
 const BACKLOG_MARK = '!'
 /** A longer group name leaves no room for a full hash and all marks under the two-byte length, so all its publishers share the hash 0. */
 const HASHED_GROUP_BYTES_MAX = 0xffff - 12

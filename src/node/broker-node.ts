@@ -38,7 +38,6 @@ import { describeCluster } from './operator/cluster-status.ts'
 import { ownReplicaMetrics } from './metrics/replica-metrics.ts'
 import { nodeMetrics } from './metrics/node-metrics.ts'
 import { upgradeJournal } from './replication/journal-upgrade.ts'
-import { PropertySharing } from './replication/property-sharing.ts'
 import type { ReplicaManager } from './replication/replica-manager.ts'
 import type { OperatorMessages } from './operator/operator-messages.ts'
 import { prepareRestart, type RestartOptions } from './drain/planned-restart.ts'
@@ -78,7 +77,6 @@ export class BrokerNode implements NodeStatusSource {
   readonly #onFailed: ((error: Error) => void)[] = []
   #failure: Error | undefined
   readonly #replicaManager: ReplicaManager | undefined
-  readonly #propertySharing: PropertySharing
   readonly #routeRecovery: RouteRecovery
   readonly #meshPeers: MeshPeers
   #phase: Phase = 'new'
@@ -98,8 +96,7 @@ export class BrokerNode implements NodeStatusSource {
     this.mqtt = core.mqtt
     this.retainedReplication = core.retainedReplication
     this.#routeRecovery = new RouteRecovery({ ...ports, interest: this.interest, mqtt: this.mqtt })
-    this.#propertySharing = new PropertySharing(ports)
-    this.#replicaManager = assembleReplication(ports, options, cluster, this.#propertySharing)
+    this.#replicaManager = assembleReplication(ports, options, cluster)
     this.diskWatchdog = new DiskWatchdog({ ...ports, coordinator: this.coordinator }, this.#replicaManager)
     this.#meshPeers = new MeshPeers({ ...cluster.context, leaseTtlMs: options.coordination.leaseTtlMs })
 
@@ -321,7 +318,6 @@ export class BrokerNode implements NodeStatusSource {
     if (hadJoined && mayRetire) this.forwarder.announceLeave()
     this.forwarder.stop()
     this.#journalUpgrade?.cancel()
-    this.#propertySharing.stop()
     this.#replicaManager?.stop()
     if (hadJoined) await this.coordinator.leave(mayRetire, this.mqtt.sessions.haveMigrated)
   }
@@ -399,7 +395,6 @@ export class BrokerNode implements NodeStatusSource {
     const incarnations = members.map(({ incarnation }) => incarnation)
     this.parts.localRouter.seen.release(incarnations)
     this.mqtt.sessions.tails.setMembers(peers, incarnations)
-    this.#propertySharing.setMembers([...this.coordinator.members, ...this.coordinator.pendingMembers])
     this.#replicaManager?.setMembers(this.coordinator.members)
     this.retainedReplication.setMembers(this.coordinator.members)
     this.parts.offlineNodes.update()

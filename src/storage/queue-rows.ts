@@ -69,17 +69,6 @@ export class QueueRows {
     return entries.length > 0 ? entries : this.read(prefix, page[resolved.length - 1]!.position + 1, max)
   }
 
-  /** See `SessionJournal.unshareProperties`. */
-  async *unshareProperties(): AsyncGenerator<void, void> {
-    for (const [rows, position] of this.#payloads.withProperties()) {
-      const [entry] = await this.read(rows.prefix, position, 1).catch(() => [])
-      // Any change of the row during the read has ended its reference.
-      const isCurrent = entry?.position === position && this.#payloads.hasPropertiesAt(rows, position)
-      if (isCurrent && 'publication' in entry) this.put(rows, entry)
-      yield
-    }
-  }
-
   async #page(prefix: string, position: number, max: number): Promise<QueueRow[]> {
     const first = queuedKey(prefix, position)
     if (max === 1) {

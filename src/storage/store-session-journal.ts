@@ -128,10 +128,6 @@ export class StoreSessionJournal implements SessionJournal {
     this.#rows.get(clientId)?.subscriptions.unshare(source)
   }
 
-  unshareProperties(): AsyncIterator<void, void> {
-    return this.#queues.unshareProperties()
-  }
-
   /** Staged sessions come first, so that one that is activated meanwhile is not missed. */
   *convertSubscriptions(): Generator<void, void> {
     for (const rows of this.#staged.values()) {

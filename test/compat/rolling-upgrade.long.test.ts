@@ -6,13 +6,11 @@ import { LabClient } from '../faults/lab-client.ts'
 import { DEFAULT_SETTINGS, LoadedCluster } from '../faults/loaded-cluster.ts'
 import { NetworkLab } from '../support/network-lab.ts'
 import { releasedSoftware } from './released-software.ts'
-import { readRelease } from './released.ts'
+import { lastRelease } from './released.ts'
 
 interface Upgrade {
   readonly from: string
   readonly to: string
-  /** The directory of the new version, unless that is this tree. */
-  readonly software?: string
 }
 
 const own = (client: number): string => `n${client % 3}`
@@ -23,7 +21,7 @@ const avoiding =
 
 /**
  * Every node has publishers at QoS 1 and 2, a durable subscriber and a member of a shared subscription, so that messages flow
- * between old and new nodes in both directions while versions are mixed. Nodes are stopped with SIGTERM, unless a test crashes n1.
+ * between old and new nodes in both directions while versions are mixed. Node n1 is permanently lost, and the others are stopped with SIGTERM.
  */
 describe('a rolling upgrade under load', function () {
   this.timeout(600_000)
@@ -40,9 +38,9 @@ describe('a rolling upgrade under load', function () {
     await cluster?.close(this.currentTest?.state === 'failed')
   })
 
-  it('from 0.6.0 loses nothing, with a failover while versions are mixed @ci', async () => {
-    await start('f71a6dc')
-    await upgradeAll({ from: '0.6.0', to: packageVersion() }, async () => {
+  it('from 0.7.0 loses nothing, with a failover while versions are mixed @ci', async () => {
+    await start()
+    await upgradeAll({ from: '0.7.0', to: packageVersion() }, async () => {
       await replicasInSync(cluster.lab, cluster.nodeIds)
       await cluster.kill('n1')
       await cluster.lab.destroyDisk('n1')
@@ -53,19 +51,9 @@ describe('a rolling upgrade under load', function () {
     await assertNothingLost()
   })
 
-  it('from 0.5.0 through 0.6.0 loses nothing', async () => {
-    await start('d5cbae2')
-    await upgradeAll({ from: '0.5.0', to: '0.6.0', software: await softwareOf('f71a6dc') })
-    await upgradeAll({ from: '0.6.0', to: packageVersion() })
-    await assertNothingLost()
-  })
-
-  async function softwareOf(release: string): Promise<string> {
-    return releasedSoftware((await readRelease(release)).commit)
-  }
-
-  async function start(release: string): Promise<void> {
-    cluster = await LoadedCluster.start({ software: await softwareOf(release) }, DEFAULT_SETTINGS)
+  async function start(): Promise<void> {
+    const software = await releasedSoftware((await lastRelease()).commit)
+    cluster = await LoadedCluster.start({ software }, DEFAULT_SETTINGS)
     cluster.pace(900)
     cluster.formGroup()
     await cluster.connectAll()
@@ -73,17 +61,17 @@ describe('a rolling upgrade under load', function () {
     await assertRetainedOnAllNodes('before')
   }
 
-  async function upgradeAll(upgrade: Upgrade, crashN1?: () => Promise<void>): Promise<void> {
+  async function upgradeAll(upgrade: Upgrade, crashN1: () => Promise<void>): Promise<void> {
     const { lab, nodeIds } = cluster
     for (const [index, nodeId] of nodeIds.entries()) {
       await underRetainedUpdates(own(index + 1), async () => {
-        if (nodeId === 'n1' && crashN1 !== undefined) await crashN1()
+        if (nodeId === 'n1') await crashN1()
         else {
           const stopped = lab.stop(nodeId)
           await cluster.connectAll(avoiding(nodeId))
           assert.equal(await stopped, 0)
         }
-        lab.upgrade(nodeId, upgrade.software)
+        lab.upgrade(nodeId)
         await lab.startNode(nodeId)
         await cluster.connectAll()
         await cluster.progress()

@@ -14,7 +14,7 @@ import { readRelease } from './released.ts'
 
 const NODE_IDS = ['a', 'b']
 
-describe('a cluster of release 0.5.0, which cannot mix with this version', function () {
+describe('a cluster of release 0.6.0, which cannot mix with this version', function () {
   this.timeout(300_000)
   let directory: string
   let etcd: PrivateEtcd
@@ -39,7 +39,7 @@ describe('a cluster of release 0.5.0, which cannot mix with this version', funct
   }
 
   beforeEach(async () => {
-    released = join(await releasedSoftware((await readRelease('d5cbae2')).commit), 'bin/grapevine.js')
+    released = join(await releasedSoftware((await readRelease('f71a6dc')).commit), 'bin/grapevine.js')
     directory = await mkdtemp(join(tmpdir(), 'grapevine-unsupported-'))
     etcd = await startPrivateEtcd()
     await Promise.all(NODE_IDS.map(id => launch(id, released).untilReady()))
@@ -83,25 +83,25 @@ describe('a cluster of release 0.5.0, which cannot mix with this version', funct
 
   const status = async (): Promise<string> => (await runCli(['status', '--admin', node('a').adminUrl])).stdout
 
-  it('cannot be upgraded node by node, and the refused node returns to 0.5.0 with unchanged data', async () => {
+  it('cannot be upgraded node by node, and the refused node returns to 0.6.0 with unchanged data', async () => {
     await node('b').stop()
     const before = await dataOf('b')
     assert.equal(await launch('b').exited, 1)
     assert.match(
       node('b').output,
-      /CLUSTER_TOO_OLD.*a \(0\.5\.0\).*upgrade every node to 0\.6\.0.*or stop all nodes/,
+      /CLUSTER_TOO_OLD.*a \(0\.6\.0\).*upgrade every node to 0\.7\.0.*or stop all nodes/,
     )
     assert.deepEqual(await dataOf('b'), before)
     await launch('b', released).untilReady()
     await assertQueued('before')
   })
 
-  it('is upgraded by a full stop, after which a node that returns with 0.5.0 is refused until it is upgraded', async () => {
+  it('is upgraded by a full stop, after which a node that returns with 0.6.0 is refused until it is upgraded', async () => {
     await Promise.all([node('a').stop('SIGKILL'), node('b').stop()])
     const a = await launch('a').untilReady()
     const old = launch('b', released)
     await a.until(() => a.output.includes('member.refused'))
-    await eventually(async () => assert.match(await status(), /refusing members older than 0\.6\.0:\s+b/))
+    await eventually(async () => assert.match(await status(), /refusing members older than 0\.7\.0:\s+b/))
     await old.until(() => old.output.includes('node.started'))
     await publish('meanwhile')
     assert.equal((await fetch(`${old.adminUrl}/ready`)).status, 503)

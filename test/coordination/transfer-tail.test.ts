@@ -44,7 +44,7 @@ describe('TransferTail (messages that the old owner forwards after a session mig
       outcomes: { find, settle: find },
       turns: new TailTurns(),
       isLinked: (nodeId: string) => linkedNodes.has(nodeId),
-      lastJoinFor: () => undefined,
+      lastJoin: () => ({ epoch: 1, revision: 0 }),
       hasSeen: (join: FencingToken) => seenUpTo >= join.revision,
       timeoutFactor: () => 1,
       done: () => undefined,

@@ -7,7 +7,7 @@ import type { Member } from '../../core/ports/membership.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { LEASE_TTL_MS, SimCluster, type SimNode } from './support/sim-cluster.ts'
 
-describe('A member of a release older than 0.6.0', () => {
+describe('A member of a release older than 0.7.0', () => {
   const keys = coordinationKeys('test')
   const OLD_KEY = keys.member('old', 1)
   let cluster: SimCluster
@@ -25,8 +25,8 @@ describe('A member of a release older than 0.6.0', () => {
     await cluster.advance(1000)
   }
 
-  const register = (state: Member['state'], protocolLevel = 2): Promise<void> =>
-    write(OLD_KEY, encodeMember({ ...a.coordinator.members[0]!, version: '0.5.0', state, protocolLevel }))
+  const register = (state: Member['state'], protocolLevel = 3): Promise<void> =>
+    write(OLD_KEY, encodeMember({ ...a.coordinator.members[0]!, version: '0.6.0', state, protocolLevel }))
 
   const check = (): Promise<void> =>
     checkMemberReleases(
@@ -36,11 +36,11 @@ describe('A member of a release older than 0.6.0', () => {
 
   const idsOf = (members: readonly Member[]): string[] => members.map(({ nodeId }) => nodeId)
 
-  it('keeps a node from starting, unlike a member of 0.6.0', async () => {
-    await register('ready', 3)
+  it('keeps a node from starting, unlike a member of 0.7.0', async () => {
+    await register('ready', 4)
     await cluster.settled(check())
     await register('ready')
-    const message = /old \(0\.5\.0\).*upgrade every node to 0\.6\.0.*or stop all nodes/
+    const message = /old \(0\.6\.0\).*upgrade every node to 0\.7\.0.*or stop all nodes/
     await cluster.settled(assert.rejects(check(), { code: 'CLUSTER_TOO_OLD', message }))
   })
 
@@ -57,7 +57,7 @@ describe('A member of a release older than 0.6.0', () => {
   it('keeps a node from starting while it is joining, unless a running member refuses it', async () => {
     await register('joining')
     await cluster.settled(check())
-    a.coordinator.presence.describe({ protocolLevel: 3 })
+    a.coordinator.presence.describe({ protocolLevel: 4 })
     await cluster.advance(100)
     await cluster.settled(assert.rejects(check(), { code: 'CLUSTER_TOO_OLD' }))
   })

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { LEVEL_SHIFT } from '../../core/capabilities.ts'
 import { limits } from '../../core/limits.ts'
 import { RELAY_RETRY_MS, usesRelay } from '../../gossip/relay/machine-relay.ts'
 import { writeAcknowledgement, writeEnvelope, type RelayedRecord } from '../../gossip/wire/envelope-codec.ts'
@@ -160,13 +159,6 @@ describe('Relaying of subscription changes between machines', () => {
       [exchange.isAppliedUpTo(firstAtMs), exchange.isAppliedUpTo(world.clock.now())],
       [true, false],
     )
-  })
-
-  it('sends a member of release 0.6.0 one envelope for each acknowledgement', async () => {
-    for (const nodeId of ['a0', 'a1', 'a2']) world.network.features.set(nodeId, 3 << LEVEL_SHIFT)
-    await start()
-    assert.deepEqual(await subscribe('a0', 'x'), confirmed)
-    assert.deepEqual([mergedOn('b2>b1'), mergedOn('b1>a1'), total('relayRetries')], [[1], [], 0])
   })
 
   it('accepts a merged acknowledgement from another machine only for that machine’s members', async () => {

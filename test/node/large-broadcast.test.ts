@@ -98,35 +98,6 @@ describe('a large broadcast to offline devices', function () {
       assert.equal(copiesMax(), 1)
       await assertDelivered('node-2')
     })
-
-    function announceOlderRelease(): void {
-      for (const name of ['node-1', 'node-2'])
-        world.node(name).broker!.coordinator.presence.describe({ protocolLevel: 3 })
-    }
-
-    it('is stored for each session beside a member of release 0.6.0', async () => {
-      await start(1)
-      announceOlderRelease()
-      await world.clock.advance(500)
-      await publishProperties()
-      assert.equal(copiesMax(), DEVICES.length)
-    })
-
-    it('is copied into each session before a member of release 0.6.0 can promote its replica', async () => {
-      await start(2)
-      await publishProperties()
-      const inSyncHosts = () =>
-        world.node('node-1').broker!.coordinator.replication.records.inSyncHostsOf('node-0')
-      announceOlderRelease()
-      await world.clock.advance(800)
-      assert.deepEqual(inSyncHosts(), [])
-      await world.clock.advance(10_000)
-      const replica = world.node(inSyncHosts()[0]!).replicaDisks.of('node-0')
-      assert.equal(imageKeysOn(replica).length, DEVICES.length)
-      world.node('node-0').loseMachine()
-      await world.clock.advance(40_000)
-      await assertDelivered('node-2')
-    })
   })
 
   it('crosses a link once when the sessions migrate, in snapshots and in tails', async () => {

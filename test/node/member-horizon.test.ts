@@ -246,7 +246,7 @@ describe('The member horizon (PROTOCOL 7.5)', function () {
     await waitFor(() => world.service.state.get(keys.formerMember('unreached')) !== undefined)
   })
 
-  it('removes what release 0.6.0 has left, except for the keys that fence a process of that release', async () => {
+  it('replaces the keys that release 0.6.0 has left', async () => {
     await start(1)
     const mark = encodeRecord({ nonce: 'n', incarnation: 5, overUpTo: 5, isRetired: true, mindsCopies: true })
     const record = { nonce: 'n', epoch: 1, generation: 1, disks: ['disk'], replicas: [] }
@@ -265,7 +265,7 @@ describe('The member horizon (PROTOCOL 7.5)', function () {
     const left = world.service.state.range(keys.root).map(({ key }) => key.slice(keys.root.length))
     assert.deepEqual(
       left.filter(key => /drained|failed/.test(key)),
-      ['checkpoints/failed', 'copies/failed', 'former/drained', 'incarnations/failed'],
+      ['former/drained', 'former/failed'],
     )
     const former = world.service.state.get(keys.formerMember('drained'))
     assert.equal(former && parseRecord(former.value)?.['incarnation'], 5)

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { LEVEL_SHIFT } from '../../core/capabilities.ts'
 import { limits } from '../../core/limits.ts'
 import type { QoS } from '../../core/qos.ts'
 import type { ClientProfile } from '../../sim/clients/client-profile.ts'
@@ -243,16 +242,6 @@ describe('The backlog of a shared subscription', function () {
     other.connect()
     await world.clock.advance(2000)
     assertDeliveredOnce(count)
-  })
-
-  it('does not move to a node of release 0.6.0', async () => {
-    await start()
-    world.mesh.features.set('node-1', 3 << LEVEL_SHIFT)
-    await restart(1)
-    await joinAndLeave('old', 0)
-    await report(2)
-    await join('new', 1, 1, {}, 2000)
-    assert.equal(countOf('new'), 0)
   })
 
   it('grows at a stalled member rather than at an offline one, which would lose QoS 0 messages', async () => {

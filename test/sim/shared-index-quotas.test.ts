@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { LEVEL_SHIFT } from '../../core/capabilities.ts'
 import { fullTopic } from '../../core/directory/tenant-names.ts'
 import { brokerMessage } from '../../src/mqtt/own-publications.ts'
 import { sources } from '../../src/mqtt/publish-origin.ts'
@@ -171,15 +170,9 @@ describe('the limits of a shared retained index', () => {
       await assertUpdatable()
     })
 
-    it('are reported without ABSENT frames to a reader of release 0.6.0', async () => {
+    it('are reported to a reader', async () => {
       await fill()
-      const absentBytes = () => stage.broker(A1).mqtt.retained.sharing?.view?.absentBytes
-      assert.equal(absentBytes(), 30_000)
-      stage.crash(A1)
-      stage.world.mesh.features.set(stage.node(A1).nodeId, 3 << LEVEL_SHIFT)
-      await stage.restart(A1)
-      await stage.pass(2100)
-      assert.equal(absentBytes(), 0)
+      assert.equal(stage.broker(A1).mqtt.retained.sharing?.view?.absentBytes, 30_000)
     })
   })
 

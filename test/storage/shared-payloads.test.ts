@@ -74,26 +74,24 @@ describe('shared payloads in the session journal', () => {
     await store.flush()
   }
 
-  for (const isEnabled of [true, false])
-    it(`${isEnabled ? 'include' : 'exclude, beside an older node,'} large properties, which are read back`, async () => {
-      journal.payloads.includesProperties = isEnabled
-      const record = (): QueuedRecord => {
-        const small = queued(0, Buffer.from('small'))
-        return { ...small, publication: { ...small.publication, properties: Buffer.from(IMAGE) } }
-      }
-      for (const device of DEVICES) journal.enqueue(device, record())
-      assert.equal(await store.copiesOf(IMAGE), isEnabled ? 1 : DEVICES.length)
-      const restarted = await load(store)
-      const entries = [
-        ...restarted.sessions.flatMap(({ queue }) => queue),
-        ...(await journal.readQueue('a', 0, 1)),
-      ]
-      assert.deepEqual(entries, Array.from({ length: DEVICES.length + 1 }, record))
-      const buffers = new Set(entries.slice(0, -1).map(entry => entry.publication.properties))
-      assert.equal(buffers.size, isEnabled ? 1 : DEVICES.length)
-      for (const device of DEVICES) restarted.journal.dequeue(device, 0)
-      assert.equal(await store.copiesOf(IMAGE), 0)
-    })
+  it('shares large properties too, and reads them back', async () => {
+    const record = (): QueuedRecord => {
+      const small = queued(0, Buffer.from('small'))
+      return { ...small, publication: { ...small.publication, properties: Buffer.from(IMAGE) } }
+    }
+    for (const device of DEVICES) journal.enqueue(device, record())
+    assert.equal(await store.copiesOf(IMAGE), 1)
+    const restarted = await load(store)
+    const entries = [
+      ...restarted.sessions.flatMap(({ queue }) => queue),
+      ...(await journal.readQueue('a', 0, 1)),
+    ]
+    assert.deepEqual(entries, Array.from({ length: DEVICES.length + 1 }, record))
+    const buffers = new Set(entries.slice(0, -1).map(entry => entry.publication.properties))
+    assert.equal(buffers.size, 1)
+    for (const device of DEVICES) restarted.journal.dequeue(device, 0)
+    assert.equal(await store.copiesOf(IMAGE), 0)
+  })
 
   async function assertPlainRows(payload = IMAGE): Promise<void> {
     const rows = await store.rows(/\/2\/|payloads/)

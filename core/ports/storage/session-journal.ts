@@ -281,11 +281,6 @@ export interface SessionJournal {
    */
   convertSubscriptions(): Iterator<void, void>
   /**
-   * Copies shared properties into their messages' rows, one per step, and skips damaged ones. Call it once all writes with
-   * `payloads.includesProperties` are committed. Other changes may be made meanwhile.
-   */
-  unshareProperties(): AsyncIterator<void, void>
-  /**
    * Like `deleteSession` for an existing session, but keeps the messages at `positions` (at least one) as orphaned
    * messages, which can coexist with a later session of the same client id.
    */

@@ -8,10 +8,6 @@ import type { Publication } from '../../publication.ts'
 export interface SharedPayloads {
   /** Number of shared payloads in the store. */
   readonly count: number
-  /** If true, large properties are shared too, in rows that release 0.6.0 cannot read. Initially false. */
-  includesProperties: boolean
-  /** True while the store has such rows. */
-  readonly hasProperties: boolean
   /** Deletes the payloads that no message refers to. Call once, after the journal has loaded. */
   deleteUnused(): void
   /** Returns the message with the buffer that other sessions already use for an equal payload, if any. */

@@ -108,7 +108,7 @@ export class IndexSource {
         this.#onLookup(link, frame)
         break
       case 'inspect':
-        if (frame.hasAllTenants && this.#context.transport.capabilities.supports(link.nodeId, 'absentBytes'))
+        if (frame.hasAllTenants)
           link.send({ type: 'absent', byteCount: this.#context.replica.limits.absentBytes })
         link.send(usageReport(this.#context, frame, this.#awaited))
         break

@@ -7,7 +7,6 @@ import { ClockSync } from '../../../routing/retained/clock-sync.ts'
 import { isDedicated, type BrokerAddresses, type BrokerOptions, type BrokerPorts } from '../broker-ports.ts'
 import { ClusterEventLog } from '../events/cluster-event-log.ts'
 import { NodeEventReporter } from '../events/node-event-reporter.ts'
-import type { PropertySharing } from '../replication/property-sharing.ts'
 import { ReplicaManager } from '../replication/replica-manager.ts'
 
 export type ClusterParts = Readonly<ReturnType<typeof assembleCluster>>
@@ -65,12 +64,11 @@ export function assembleReplication(
   { clock, logger, replication, promotedReplicas }: BrokerPorts,
   options: BrokerOptions,
   { timeline, coordinator }: ClusterParts,
-  format: PropertySharing,
 ): ReplicaManager | undefined {
   if (replication === undefined) return undefined
   const { nodeId, promotedReplica, promotedReplicaMachine } = options
   return new ReplicaManager(
-    { clock, logger, timeline, replication, promotedReplicas, coordinator, format },
+    { clock, logger, timeline, replication, promotedReplicas, coordinator },
     { nodeId, ...placeOf(options) },
     promotedReplica === undefined
       ? undefined

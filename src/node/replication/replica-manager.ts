@@ -5,7 +5,6 @@ import type { InSyncRecord } from '../../../core/ports/replication/in-sync-recor
 import type { Timer } from '../../../core/ports/clock.ts'
 import { machineOf, workerNumberOf, type Member, type MemberReplica } from '../../../core/ports/membership.ts'
 import type { PromotedReplicas, StoreReplication } from '../../../core/ports/replication/store-replication.ts'
-import type { PropertySharing } from './property-sharing.ts'
 import { HOST_OFFLINE_MS, ReplicaAssignment } from './replica-assignment.ts'
 import type { Placed } from './replica-placement.ts'
 import { nextReplicaStatus } from './replica-status.ts'
@@ -17,7 +16,6 @@ interface ReplicaManagerPorts extends Pick<BrokerPorts, 'clock' | 'logger'> {
   /** Absent on a promoted replica, which never promotes other replicas. */
   readonly promotedReplicas: PromotedReplicas | undefined
   readonly coordinator: Coordinator
-  readonly format: Pick<PropertySharing, 'unfitHosts'>
 }
 
 /** Time allowed to a live host without progress, if acknowledgements require a replica. Otherwise `HOST_OFFLINE_MS` applies. */
@@ -170,13 +168,8 @@ export class ReplicaManager {
     coordinator.replication.saveCheckpoint(checkpoint)
   }
 
-  /** Omits a host that cannot read the store yet, unless the store's conversion needs that replica in order to commit. */
   #hosts(): readonly (NodeId | undefined)[] {
-    const { format, replication } = this.#ports
-    const unfit = replication.isRequired ? [] : format.unfitHosts
-    return this.#assignments.map(({ host }) =>
-      host && !unfit.includes(host.nodeId) ? host.nodeId : undefined,
-    )
+    return this.#assignments.map(({ host }) => host?.nodeId)
   }
 
   /** A replica is reported as in sync only once the replica record names it. */

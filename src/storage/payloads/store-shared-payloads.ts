@@ -34,7 +34,6 @@ interface SharedPayload extends ReadablePayload {
  * leave an unreferenced payload, which `deleteUnused` deletes, but no dangling reference.
  */
 export class StoreSharedPayloads implements SharedPayloads {
-  includesProperties = false
   readonly #writer: JournalWriter
   readonly #active: Pick<RowsByClient, 'peek'>
   readonly #digests = new PayloadDigests()
@@ -43,8 +42,6 @@ export class StoreSharedPayloads implements SharedPayloads {
   readonly #byDigest = new Map<string, SharedPayload>()
   /** The payload that each queue position refers to. */
   readonly #references = new Map<SessionRows, Map<number, SharedPayload>>()
-  /** The payloads that begin with their messages' properties. */
-  readonly #withProperties = new Set<SharedPayload>()
 
   constructor(writer: JournalWriter, active: Pick<RowsByClient, 'peek'>) {
     this.#writer = writer
@@ -54,22 +51,6 @@ export class StoreSharedPayloads implements SharedPayloads {
 
   get count(): number {
     return this.#byDigest.size
-  }
-
-  get hasProperties(): boolean {
-    return this.#withProperties.size > 0
-  }
-
-  hasPropertiesAt(rows: SessionRows, position: number): boolean {
-    const payload = this.#references.get(rows)?.get(position)
-    return payload !== undefined && this.#withProperties.has(payload)
-  }
-
-  /** Yields the messages whose properties are shared. Changes may be made between steps. */
-  *withProperties(): Generator<readonly [SessionRows, position: number]> {
-    for (const [rows, references] of this.#references)
-      for (const [position, payload] of references)
-        if (this.#withProperties.has(payload)) yield [rows, position]
   }
 
   deleteUnused(): void {
@@ -88,21 +69,19 @@ export class StoreSharedPayloads implements SharedPayloads {
     const payload = this.#byDigest.get(row.reference.digest)
     if (payload === undefined) throw corrupt(queuedKey(rows.prefix, row.position), 'its payload is missing')
     payload.expiresAtMs = Math.max(payload.expiresAtMs, row.publication.expiresAtMs ?? Infinity)
-    if ((row.reference.propertyBytes ?? 0) > 0) this.#withProperties.add(payload)
     this.setReference(rows, row.position, payload)
     return isNeeded ? this.#withPayload(row, this.#reader.readSync(payload)) : row
   }
 
   /** Stores the payload unless it is stored already. Returns undefined if it belongs in the message's row instead. */
   put(publication: Publication): SharedPayload | undefined {
-    const bytes = this.#sharedPartOf(publication)
+    const bytes = this.#bodies.join(publication)
     const digest = this.#digests.of(bytes, publication, true)
     if (digest === undefined) return undefined
     const known = this.#byDigest.get(digest)
     const isMedium = bytes.length <= limits.mediumPayloadBytesMax
     if (known === undefined && isMedium && this.count >= MEDIUM_PAYLOADS_MAX) return undefined
     const payload = known ?? this.#add(digest, bytes.length)
-    if (bytes !== publication.payload) this.#withProperties.add(payload)
     // A new message must not depend on a row that was lost to damage.
     if (known?.lossCount !== this.#writer.recovery.lossCount) {
       const key = payloadKey(payload)
@@ -145,7 +124,7 @@ export class StoreSharedPayloads implements SharedPayloads {
   intern<Message extends { readonly publication: Publication }>(message: Message): Message {
     if (this.count === 0) return message
     const { publication } = message
-    const bytes = this.#sharedPartOf(publication)
+    const bytes = this.#bodies.join(publication)
     const digest = this.#digests.of(bytes, publication, false)
     const known = digest === undefined ? undefined : this.#byDigest.get(digest)
     if (known === undefined) return message
@@ -154,10 +133,6 @@ export class StoreSharedPayloads implements SharedPayloads {
       bytes.length - publication.payload.length,
     )
     return { ...message, publication: { ...publication, ...parts } }
-  }
-
-  #sharedPartOf(publication: Publication): Uint8Array {
-    return this.includesProperties ? this.#bodies.join(publication) : publication.payload
   }
 
   #withPayload({ reference, ...row }: ReferringRow, bytes: Uint8Array): QueuedRecord {
@@ -210,7 +185,6 @@ export class StoreSharedPayloads implements SharedPayloads {
   #deleteIfUnused(payload: SharedPayload): void {
     if (payload.referenceCount > 0) return
     this.#byDigest.delete(payload.digest)
-    this.#withProperties.delete(payload)
     this.#reader.evict(payload)
     const key = payloadKey(payload)
     this.#writer.deleteLazily(key, key)

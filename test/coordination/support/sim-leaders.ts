@@ -63,7 +63,6 @@ export class SimLeader {
         isOver: () => false,
         hasLeftPermanently: () => false,
         mayOwnUnknownSessions: () => false,
-        doAllMembersSupport: () => true,
       },
       memberHorizonMs: limits.memberHorizonMs,
       failoverGraceMs: 0,

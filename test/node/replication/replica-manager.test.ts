@@ -65,7 +65,6 @@ describe('The replica of a node', () => {
     replication = new FakeReplication()
     const { clock } = cluster
     const ports = {
-      format: { unfitHosts: [] },
       clock,
       logger,
       timeline: clock,
@@ -146,7 +145,6 @@ describe('The replica of a node', () => {
     const { clock } = cluster
     replication = new FakeReplication()
     const ports = {
-      format: { unfitHosts: [] },
       clock,
       logger,
       timeline: clock,
@@ -168,7 +166,6 @@ describe('The replica of a node', () => {
     const { clock } = cluster
     replication = new FakeReplication()
     const ports = {
-      format: { unfitHosts: [] },
       clock,
       logger,
       timeline: clock,
