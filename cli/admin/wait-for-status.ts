@@ -6,7 +6,7 @@ import { clusterOps } from '../../src/schemas/admin/cluster.ts'
 import { statusOps, type ClusterStatusView, type NodeStatusView } from '../../src/schemas/admin/status.ts'
 import { printable } from '../views/table.ts'
 import { settledWithin, withProgress } from '../waiting.ts'
-import { UnknownRouteError, type AdminClient } from './admin-client.ts'
+import type { AdminClient } from './admin-client.ts'
 import { AdminAccessError } from './connection-errors.ts'
 
 const POLL_INTERVAL_MS = 250
@@ -98,12 +98,7 @@ function replicaGaps({ members }: ClusterStatusView): string[] {
 }
 
 async function fetchEtcdGaps(client: AdminClient): Promise<string[]> {
-  try {
-    return (await client.call(clusterOps.etcd)).members
-      .filter(({ state }) => state !== 'leader' && state !== 'follower')
-      .map(({ nodeId, state }) => `the etcd member of ${nodeId} (${state})`)
-  } catch (error) {
-    if (error instanceof UnknownRouteError) return []
-    throw error
-  }
+  return (await client.call(clusterOps.etcd)).members
+    .filter(({ state }) => state !== 'leader' && state !== 'follower')
+    .map(({ nodeId, state }) => `the etcd member of ${nodeId} (${state})`)
 }

@@ -23,7 +23,7 @@ export interface Survey {
 
 export interface SkippedNode {
   readonly nodeId: string
-  readonly reason: 'draining' | 'promoted-replica' | 'joining' | 'too-old' | 'unreachable'
+  readonly reason: 'draining' | 'promoted-replica' | 'joining' | 'unreachable'
 }
 
 export type Obstacle =

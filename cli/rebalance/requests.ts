@@ -1,6 +1,6 @@
 /** The admin requests of a rebalance. The node named by `--admin` proxies them to the other members. */
 import { clusterOps, type NodesView } from '../../src/schemas/admin/cluster.ts'
-import { UnknownRouteError, type AdminClient } from '../admin/admin-client.ts'
+import type { AdminClient } from '../admin/admin-client.ts'
 import { sum, type NodeLoad, type Transfer } from './plan.ts'
 import type { SkippedNode, Survey } from './rebalancer.ts'
 import { rebalanceOps } from '../../src/schemas/admin/rebalance.ts'
@@ -36,7 +36,7 @@ async function surveyNode(
     )
     const connected = sum(workers, worker => worker.connected)
     return { nodeId, connected, offline: sum(workers, worker => worker.offline), workers }
-  } catch (error) {
-    return { nodeId, reason: error instanceof UnknownRouteError ? 'too-old' : 'unreachable' }
+  } catch {
+    return { nodeId, reason: 'unreachable' }
   }
 }

@@ -6,7 +6,6 @@ const SKIP_REASONS: Readonly<Record<SkippedNode['reason'], string>> = {
   draining: 'it is draining',
   'promoted-replica': 'it is a promoted replica',
   joining: 'it is not ready yet',
-  'too-old': 'its version does not support rebalancing; upgrade it',
   unreachable: 'it does not respond over the mesh; see grapevine status',
 }
 

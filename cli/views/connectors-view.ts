@@ -19,7 +19,7 @@ export function renderConnector(view: ConnectorView): string {
   const { name, state, revision, messages, bytes, inflight, parked, oldestMs, lastError } = view
   const { sent, failures, rejected, dropped, expired, imported, importsDropped } = view
   const status = [
-    ['state', state === 'unavailable' ? `${state}: an owner is unreachable or runs an older release` : state],
+    ['state', state === 'unavailable' ? `${state}: an owner is unreachable` : state],
     ['backlog', `${counted(messages, 'message')} (${bytes} bytes), ${inflight} in flight, ${parked} parked`],
     ...(oldestMs === null ? [] : [['oldest', duration(oldestMs)]]),
     [

@@ -72,7 +72,7 @@ export function renderSession(
     ...indentedTable(lines),
     ...connectionLines(details),
     ...willLines(details),
-    ...(local === null ? [] : contentLines(local, contents)),
+    ...(local === null || contents === undefined ? [] : contentLines(local, contents)),
     ...(remark === undefined ? [] : ['', remark]),
   ].join('\n')
 }
@@ -133,8 +133,7 @@ function factLines(
   ]
 }
 
-function contentLines(local: LocalSessionView, contents: SessionContentsView | undefined): string[] {
-  if (contents === undefined) return ['', 'upgrade the owner to list the subscriptions and messages']
+function contentLines(local: LocalSessionView, contents: SessionContentsView): string[] {
   const { subscriptions, inflight, queued } = contents
   const subscriptionRows = subscriptions.map(({ filter, qos, noLocal, retainAsPublished, identifier }) => {
     const options = [

@@ -1,7 +1,4 @@
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
-import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { createAdminServer, type AdminServer } from '../../src/admin/admin-server.ts'
 import type { ModeEstimateView, ModeStatusView } from '../../src/schemas/admin/mode.ts'
 import type { ModeStatus, PastSwitch, SwitchStatus } from '../../core/ports/subscription-mode.ts'
@@ -184,20 +181,6 @@ describe('grapevine mode', () => {
     it('refuses a misspelt or misplaced flag', async () => {
       for (const args of [['set', 'etcd', '--dryRun'], ['set', 'etcd', '--dry-run=maybe'], ['--dry-run']])
         assert.equal((await mode(...args)).code, 2)
-    })
-
-    it('sends an older version nothing that could start a switch', async () => {
-      const requests: string[] = []
-      const older = createServer(({ method, url }, response) => {
-        requests.push(`${method} ${url}`)
-        response.writeHead(404).end('{"error":{"code":"NOT_FOUND","message":"no such route"}}')
-      })
-      await once(older.listen(0, '127.0.0.1'), 'listening')
-      const admin = `http://127.0.0.1:${(older.address() as AddressInfo).port}`
-      const { code, stderr } = await runCli(['mode', 'set', 'etcd', '--dry-run', '--admin', admin])
-      older.close()
-      assert.deepEqual([code, requests], [1, ['GET /api/v1/mode/estimate?to=etcd']])
-      assert.match(stderr, /older version, which has no dry run; nothing was changed/)
     })
   })
 

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict'
 import { dumpEtcd } from '../compat/etcd-dump.ts'
 import { releasedSoftware } from '../compat/released-software.ts'
+import { lastRelease } from '../compat/released.ts'
 import { polling } from '../support/polling.ts'
 import { ProcessCluster } from './process-cluster.ts'
 import { StatusFleet } from './status-fleet.ts'
 
-const RELEASE = 'f71a6dc8'
 const VERSIONS = ['old', 'new'] as const
 const { eventually } = polling({ timeoutMs: 180_000, intervalMs: 500 })
 
-describe(`A cluster mixed with ${RELEASE} publishes every will and leaves no will key @soak`, function () {
+describe('A cluster mixed with the latest release publishes every will and leaves no will key @soak', function () {
   this.timeout(900_000)
   let cluster: ProcessCluster
   let fleet: StatusFleet
@@ -38,7 +38,7 @@ describe(`A cluster mixed with ${RELEASE} publishes every will and leaves no wil
       for (const host of VERSIONS) {
         if (leader === killed && killed === host) continue
         it(`leader ${leader}, killed node ${killed}, replica host ${host}`, async () => {
-          const software = { old: await releasedSoftware(RELEASE), new: undefined }
+          const software = { old: await releasedSoftware((await lastRelease()).commit), new: undefined }
           await cluster.start(0, software[leader])
           await eventually(assertFirstNodeLeads)
           await cluster.start(2, software[host])

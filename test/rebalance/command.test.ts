@@ -117,26 +117,26 @@ describe('grapevine rebalance', function () {
 
   it('names the nodes that cannot take part', async () => {
     const nodes = [
-      { nodeId: 'old', state: 'ready' },
+      { nodeId: 'silent', state: 'ready' },
       { nodeId: 'leaving', state: 'draining' },
-      { nodeId: 'failed', state: 'draining', promotedReplica: 'old' },
+      { nodeId: 'failed', state: 'draining', promotedReplica: 'silent' },
     ]
-    const older = createServer(({ url }, response) => {
+    const server = createServer(({ url }, response) => {
       const isKnown = url === '/api/v1/nodes'
-      response.statusCode = isKnown ? 200 : 404
+      response.statusCode = isKnown ? 200 : 504
       response.end(
         JSON.stringify(
           isKnown
-            ? { cluster: 'test', nodeId: 'old', nodes }
-            : { error: { code: 'NOT_FOUND', message: 'no such route' } },
+            ? { cluster: 'test', nodeId: 'silent', nodes }
+            : { error: { code: 'MEMBER_SILENT', message: 'no response' } },
         ),
       )
     })
-    await once(older.listen(0, '127.0.0.1'), 'listening')
-    const admin = `http://127.0.0.1:${(older.address() as AddressInfo).port}`
-    const { code, stdout } = await runCli(['rebalance', '--admin', admin]).finally(() => older.close())
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    const admin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+    const { code, stdout } = await runCli(['rebalance', '--admin', admin]).finally(() => server.close())
     assert.equal(code, 1)
-    assert.match(stdout, /skipped old: its version does not support rebalancing/)
+    assert.match(stdout, /skipped silent: it does not respond over the mesh/)
     assert.match(stdout, /skipped leaving: it is draining\nskipped failed: it is a promoted replica/)
     assert.match(stdout, /no ready target/)
   })

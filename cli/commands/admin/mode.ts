@@ -1,6 +1,6 @@
 import { modeOps, type ModeAnswerView, type ModeStatusView } from '../../../src/schemas/admin/mode.ts'
 import { GrapevineError } from '../../../core/errors.ts'
-import { UnknownRouteError, type AdminClient } from '../../admin/admin-client.ts'
+import type { AdminClient } from '../../admin/admin-client.ts'
 import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { say, UsageError } from '../../errors.ts'
 import { renderEstimate } from '../../views/mode-estimate-view.ts'
@@ -43,13 +43,7 @@ export const modeCommand = defineCommand({
 })
 
 async function dryRun(client: AdminClient, to: 'gossip' | 'etcd', json: boolean): Promise<void> {
-  const estimate = await client.call(modeOps.estimate, { to }).catch((error: unknown) => {
-    if (!(error instanceof UnknownRouteError)) throw error
-    throw new GrapevineError(
-      'ADMIN_REFUSED',
-      `${client.url} runs an older version, which has no dry run; nothing was changed. Upgrade it, or name an upgraded node with --admin`,
-    )
-  })
+  const estimate = await client.call(modeOps.estimate, { to })
   printResult({ json }, estimate, renderEstimate)
   if (estimate.fits !== true || estimate.refusal !== null) setExitCode(1)
 }
@@ -60,8 +54,7 @@ async function setMode(
   { json, force }: { json: boolean; force: boolean },
 ): Promise<void> {
   const others = await othersOf(client)
-  // Version 0.4.0 refuses a request that has the field `force`.
-  const begun = await client.call(modeOps.set, { mode: to, ...(force && to === 'etcd' && { force }) })
+  const begun = await client.call(modeOps.set, { mode: to, force: force && to === 'etcd' })
   const status = await untilSwitchEnds([client, ...others], begun)
   if (status.switch !== null) {
     say(

@@ -29,9 +29,7 @@ export const reloadCommand = defineCommand({
       }
       const without = done.filter(({ applied }) => applied === undefined).map(({ nodeId }) => nodeId)
       if (without.length > 0)
-        say(
-          `the configuration file is not reloaded on ${without.join(', ')}: there is none, or the node runs an older version`,
-        )
+        say(`the configuration file is not reloaded on ${without.join(', ')}: there is none`)
     }
     for (const worker of done.flatMap(({ unresponsive = [] }) => unresponsive))
       reportFailure(`${worker} did not confirm the reload; check its log, and run the command again`)

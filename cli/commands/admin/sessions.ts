@@ -79,14 +79,13 @@ function isClusterWide({ all, user, address }: SessionsArguments): boolean {
 function list(client: AdminClient, argv: SessionsArguments): Promise<SessionPageView> {
   const { prefix, user, address } = argv
   const connected = argv.connected ? true : argv.disconnected ? false : undefined
-  // Flags that are not set are left out, because older nodes refuse parameters that they do not know.
   const query = {
     prefix,
     user,
     address,
     connected,
-    limited: argv.limited || undefined,
-    all: isClusterWide(argv) || undefined,
+    limited: argv.limited,
+    all: isClusterWide(argv),
   }
   return fetchListing(client, sessionOps.list, query, argv)
 }

@@ -137,8 +137,6 @@ async function askOwner<Op extends Operation>(
       'MEMBER_SILENT',
       `${owner}, which owns the session, did not respond; check the session when it is back or has failed over`,
     )
-  if (response.status === 404 && response.body.includes('"NOT_FOUND"'))
-    refuse('SESSION_UNAVAILABLE', `${owner}, which owns the session, must be upgraded first`)
   return view ?? relayError(response)
 }
 

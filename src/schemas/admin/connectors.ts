@@ -65,7 +65,7 @@ export const connectorViewSchema = z
     state: z
       .enum(['unavailable', 'failing', 'stopped', 'connecting', 'connected'])
       .describe(
-        'The worst state of its partitions. unavailable: an owner is unreachable or runs an older release, so the totals are incomplete. stopped: the cluster was restored with --trial.',
+        'The worst state of its partitions. unavailable: an owner is unreachable, so the totals are incomplete. stopped: the cluster was restored with --trial.',
       ),
     ...statusShape,
     partitions: z.array(partitionSchema).describe('The reachable partitions.'),
