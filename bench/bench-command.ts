@@ -12,7 +12,7 @@ import { relay } from './peers/relay.ts'
 import { htmlReport } from './report/html-report.ts'
 import { scenarioText, summaryText } from './report/text-report.ts'
 import { runBench } from './run-bench.ts'
-import { allScenarios, replacedScenarios } from './scenarios/all-scenarios.ts'
+import { allScenarios } from './scenarios/all-scenarios.ts'
 import type { Scenario, ScenarioFlags } from './scenarios/scenario.ts'
 
 const knownPeers: readonly BrokerPeer[] = [mosquitto, aedes, nats, flashmq]
@@ -48,8 +48,7 @@ export interface BenchPlan {
 
 /** Validates the arguments. Returns the plan, or a one-line error. */
 export function planBench(args: BenchArguments): BenchPlan | { mistake: string } {
-  const isNamed = ({ id, group }: Scenario, name: string): boolean =>
-    id === name || group === name || replacedScenarios.get(name)?.includes(id) === true
+  const isNamed = ({ id, group }: Scenario, name: string): boolean => id === name || group === name
   const selected = allScenarios.filter(
     scenario => args.scenarios.length === 0 || args.scenarios.some(name => isNamed(scenario, name)),
   )

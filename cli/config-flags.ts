@@ -1,5 +1,5 @@
 import type { Argv, Options } from 'yargs'
-import { acceptedKeys, configKeys, type ConfigKey } from '../src/config/config-keys.ts'
+import { configKeys, type ConfigKey } from '../src/config/config-keys.ts'
 import type { ConfigSources } from '../src/config/load-config.ts'
 import { io } from './io.ts'
 
@@ -7,7 +7,7 @@ export const CONFIG_KEYS_HEADING = 'Configuration keys'
 
 /** Adds a hidden flag for every configuration key. Non-boolean values stay strings, so that the loader validates all sources alike. */
 export function addHiddenConfigFlags<T>(yargs: Argv<T>): Argv<T> {
-  yargs.options(Object.fromEntries(acceptedKeys().map(key => [key.path, optionOf(key)])))
+  yargs.options(Object.fromEntries(configKeys().map(key => [key.path, optionOf(key)])))
   return yargs
 }
 
@@ -59,7 +59,7 @@ function helpLine(
 /** Returns the configuration flags given on the command line, by key. */
 export function configFlags(argv: Readonly<Record<string, unknown>>): Record<string, string | boolean> {
   const flags: Record<string, string | boolean> = {}
-  for (const { path } of acceptedKeys()) {
+  for (const { path } of configKeys()) {
     const value = argv[path]
     if (typeof value === 'string' || typeof value === 'boolean') flags[path] = value
   }

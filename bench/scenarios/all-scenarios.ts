@@ -60,16 +60,3 @@ export const allScenarios: readonly Scenario[] = [
   ...matchScenarios,
   ...spreadScenarios,
 ]
-
-/** Names from earlier releases, each with the scenarios that it selects now. */
-export const replacedScenarios: ReadonlyMap<string, readonly string[]> = new Map([
-  ['mesh-latency', ['cluster-qos0']],
-  ['mesh-latency-qos1', ['cluster-qos1']],
-  ['mesh-nats', ['cluster-qos0-nats']],
-  ['mesh-copies', ['cluster-qos1', 'cluster-durable']],
-  ['mesh-transport', ['mesh-forward', 'mesh-forward-qos1']],
-  ['mesh-siblings', ['workers-mixed', 'workers-mixed-qos1']],
-  ['mesh-defaults', ['mesh-misses']],
-  ['coordination-latency', ['coordination-connack']],
-  ['queue-copies', ['queue-replication']],
-])

@@ -1,6 +1,6 @@
 import type { Argv, CommandModule } from 'yargs'
 import { Document, stringify } from 'yaml'
-import { configKeys, spellingsOf, valueAt } from '../../src/config/config-keys.ts'
+import { configKeys, valueAt } from '../../src/config/config-keys.ts'
 import { withoutSecrets } from '../../src/config/config-value.ts'
 import {
   invalidConfig,
@@ -48,7 +48,7 @@ const printCommand = defineCommand({
   builder: (yargs, isHelpWanted) => withCommon(yargs, isHelpWanted).option('config', CONFIG_OPTION),
   handler: async argv => {
     const resolved = await resolveConfig(configSources(argv.config, argv)).then(withStoredNodeId)
-    const values = effectiveValues(resolved, argv.json)
+    const values = effectiveValues(resolved)
     printResult(argv, { values, faults: resolved.crossFaults }, () => asYaml(values))
     if (argv.json) return
     for (const fault of resolved.crossFaults) say(`would not start: ${fault}`)
@@ -91,16 +91,12 @@ interface EffectiveValue {
   readonly origin: string
 }
 
-function effectiveValues(
-  { config, origins }: ResolvedConfig,
-  withFormerNames: boolean,
-): Record<string, EffectiveValue> {
+function effectiveValues({ config, origins }: ResolvedConfig): Record<string, EffectiveValue> {
   return Object.fromEntries(
-    configKeys().flatMap(key => {
+    configKeys().map(key => {
       const { path } = key
       const value = withoutSecrets(key, valueAt(config, path)) ?? null
-      const effective = { value, origin: origins.get(path) ?? 'default' }
-      return (withFormerNames ? spellingsOf(key) : [key]).map(spelling => [spelling.path, effective])
+      return [path, { value, origin: origins.get(path) ?? 'default' }]
     }),
   )
 }

@@ -44,11 +44,8 @@ groups:
           summary: '{{ $labels.instance }} sees only {{ $value }} live cluster members'
           runbook: A node is down
       - alert: GrapevineNodeCrashLooping
-        # The first condition outlasts the gaps between the node's starts. The second is for releases up to 0.5.0, which do not count crashes.
-        expr: >-
-          max without (kind) (max_over_time(grapevine_health_warnings{kind="crash-loop"}[10m])) > 0
-          or (changes(process_start_time_seconds[30m]) >= 3 and time() - last_over_time(process_start_time_seconds[10m]) < 1800
-          and ignoring (worker) instance:grapevine_up unless last_over_time(grapevine_recent_crashes[1h]))
+        # The range outlasts the gaps between the node's starts.
+        expr: max without (kind) (max_over_time(grapevine_health_warnings{kind="crash-loop"}[10m])) > 0
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} keeps crashing and restarting'
@@ -245,14 +242,11 @@ groups:
           summary: '{{ $labels.instance }} has a p99 event loop lag of {{ $value | humanizeDuration }}'
           runbook: A node is paused
       - alert: GrapevineQueueIdle
-        # The second condition is for releases up to 0.5.0, which export only a node's totals.
-        expr: >-
-          sum without (instance, worker, pod, node) (grapevine_queue_backlog_messages and grapevine_queue_unconsumed == 1)
-          or (grapevine_queue_messages > 0 and grapevine_queue_consumers == 0 unless grapevine_queue_series_omitted)
+        expr: sum without (instance, worker, pod, node) (grapevine_queue_backlog_messages and grapevine_queue_unconsumed == 1)
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: '{{ with $labels.queue }}queue {{ . }}{{ else }}{{ $labels.instance }}{{ end }} has {{ $value }} queued messages and no responsive consumer'
+          summary: 'queue {{ $labels.queue }} has {{ $value }} queued messages and no responsive consumer'
           runbook: A durable queue is backing up
       - alert: GrapevineQueueNearlyFull
         # Leaves out a queue that is only read as a stream, which is full by design.

@@ -14,11 +14,6 @@ export const adminErrorCodes = {
     'Lift some, or ban a network instead of its addresses.',
   ],
   BAN_UNKNOWN: [404, 'There is no such ban.', 'List the bans; it may have expired.'],
-  CONNECTORS_UNSUPPORTED: [
-    409,
-    'Only from releases up to 0.5.0: a member is unreachable or too old.',
-    'Reconnect or upgrade it.',
-  ],
   CONNECTOR_CONFLICT: [
     409,
     'The name, type or revision conflicts with the stored connector or queue, or a node is too old for the connector.',
@@ -103,11 +98,6 @@ export const adminErrorCodes = {
     'Check `retained.messagesMax`, `retained.bytesMax` and free disk space.',
   ],
   PAGE_UNKNOWN: [404, 'The page of the listing no longer exists.', 'Start a new listing.'],
-  PARTITIONS_UNKNOWN: [
-    409,
-    'Only from releases up to 0.5.0: a member is unreachable or too old.',
-    'Reconnect or upgrade the members that the message names.',
-  ],
   QUEUES_MAX: [409, 'The cluster has the maximum number of queues.', 'Delete some.'],
   QUEUE_BUSY: [
     409,
@@ -125,11 +115,6 @@ export const adminErrorCodes = {
     'The backlog may not fit in the new `maxBytes`.',
     'Wait until it shrinks, or force the update, which drops the oldest messages.',
   ],
-  QUEUE_UPDATE_UNSUPPORTED: [
-    409,
-    'Only from releases up to 0.5.0: a member is unreachable or too old.',
-    'Start or upgrade it, then retry.',
-  ],
   QUEUE_UNKNOWN: [
     404,
     'There is no such queue, or its node is unreachable.',
@@ -137,11 +122,6 @@ export const adminErrorCodes = {
   ],
   REBALANCE_REFUSED: [409, 'The member or the target node is not ready.', 'Check `grapevine nodes`.'],
   RULES_CONFLICT: [409, 'The rules have another revision.', 'Review `grapevine rules`, and try again.'],
-  RULES_UNSUPPORTED: [
-    409,
-    'Only from releases up to 0.6.0: a member is unreachable or too old.',
-    'Upgrade or reconnect it.',
-  ],
   RULE_UNKNOWN: [404, 'There is no such rule.', 'Check `grapevine rules`.'],
   RETAINED_UNKNOWN: [
     404,

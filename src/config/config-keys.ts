@@ -2,7 +2,6 @@ import { isDeepStrictEqual } from 'node:util'
 import { z } from 'zod'
 import { nearestName } from './nearest-name.ts'
 import type { Unit } from './quantity.ts'
-import { formerName } from './renamed-keys.ts'
 import { configSchema, type NodeConfig } from './schema.ts'
 
 /** One configuration key: `mqtt.keepAliveMax` in files and `--flags`, `GRAPEVINE_MQTT__KEEP_ALIVE_MAX` in the environment. */
@@ -29,21 +28,6 @@ export interface ConfigKey {
 /** Returns every key in schema order. */
 export function configKeys(): ConfigKey[] {
   return keysOf(configSchema, [])
-}
-
-/** Returns `key`, followed by the same key under its former name if it has one. For the key of a list item, `list` is the list's path. */
-export function spellingsOf(key: ConfigKey, list?: string): ConfigKey[] {
-  const section = key.path.split('.')
-  const name = section.pop() ?? ''
-  const former = formerName(list ?? section.join('.'), name)
-  if (former === undefined) return [key]
-  const path = [...section, former]
-  return [key, { ...key, path: path.join('.'), variable: variableOf(path) }]
-}
-
-/** Returns every key under each name that is accepted for it. */
-export function acceptedKeys(): ConfigKey[] {
-  return configKeys().flatMap(key => spellingsOf(key))
 }
 
 export function valueAt(config: NodeConfig, path: string): unknown {

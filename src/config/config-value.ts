@@ -3,7 +3,7 @@ import { isPair, visit, type Document } from 'yaml'
 import type { z } from 'zod'
 import { isMapping } from '../../core/json-value.ts'
 import { isPublicPlace, redactedUrl } from '../../core/logging/redaction.ts'
-import { meantKey, spellingsOf, type ConfigKey } from './config-keys.ts'
+import { meantKey, type ConfigKey } from './config-keys.ts'
 import { parseQuantity, quantityForms } from './quantity.ts'
 import { parseYaml } from './sources/yaml-file.ts'
 
@@ -134,9 +134,8 @@ function parsed(text: string, keys: readonly ConfigKey[]): unknown {
   }
 }
 
-function coerceItems({ path, items }: ConfigKey, value: unknown): unknown {
-  const keys = items.flatMap(item => spellingsOf(item, path))
-  return Array.isArray(value) && keys.length > 0 ? value.map(item => coerceWithin(item, '', keys)) : value
+function coerceItems({ items }: ConfigKey, value: unknown): unknown {
+  return Array.isArray(value) && items.length > 0 ? value.map(item => coerceWithin(item, '', items)) : value
 }
 
 function coerceWithin(value: unknown, path: string, keys: readonly ConfigKey[]): unknown {

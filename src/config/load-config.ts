@@ -2,11 +2,10 @@ import { isDeepStrictEqual } from 'node:util'
 import { configError, type GrapevineError } from '../../core/errors.ts'
 import { counted } from '../../core/plural.ts'
 import { EMPTY_SECTION, readConfigFile } from './sources/config-file.ts'
-import { configKeys, spellingsOf, valueAt, type ConfigKey } from './config-keys.ts'
+import { configKeys, valueAt, type ConfigKey } from './config-keys.ts'
 import { coerce, coerceParsed, show, unknownKey, valueFaults } from './config-value.ts'
 import { crossFieldFaults } from './cross-field-rules.ts'
 import type { ConfigFault } from './listener-rules.ts'
-import { conflictWith, withCurrentNames } from './renamed-keys.ts'
 import { unknownVariables, withoutClientToken } from './sources/environment.ts'
 import { configSchema, type NodeConfig } from './schema.ts'
 
@@ -40,8 +39,6 @@ export interface ResolvedConfig extends LoadedConfig {
 }
 
 interface SourcedValue {
-  /** The key as the source spells it. */
-  readonly path: string
   readonly value: unknown
   readonly origin: string
 }
@@ -62,21 +59,19 @@ export async function resolveConfig(sources: ConfigSources): Promise<ResolvedCon
   const invalidPaths = new Set<string>()
 
   const fromFile = await fileValues(sources.file, keys, faults)
-  const hasOperator = ['admin.token', 'admin.operators'].some(path =>
-    fromFile.get(path)?.some(({ value }) => !isDeepStrictEqual(value, [])),
-  )
+  const hasOperator = ['admin.token', 'admin.operators'].some(path => differs(fromFile.get(path), []))
   const env = hasOperator ? withoutClientToken(sources.env) : sources.env
-  for (const [path, [given]] of fromFile) if (given?.value === EMPTY_SECTION) values.set(path, {})
+  for (const [path, { value }] of fromFile) if (value === EMPTY_SECTION) values.set(path, {})
   for (const key of keys) {
     const candidates = [
-      ...givenValues(key, { ...sources, env }, fromFile, faults),
+      ...givenValues(key, { ...sources, env }, fromFile),
       ...presetValue(sources.presets, key.path),
     ]
     // An overridden value is validated too, because it takes effect once the override is removed.
-    for (const { path, value, origin } of candidates) {
+    for (const { value, origin } of candidates) {
       const found = valueFaults(key, value)
       if (found.length === 0) continue
-      faults.push(...found.map(fault => `${path} (${origin}): ${fault}`))
+      faults.push(...found.map(fault => `${key.path} (${origin}): ${fault}`))
       invalidPaths.add(key.path)
     }
     const winner = candidates[0] ?? { value: key.defaultValue, origin: 'default' }
@@ -97,7 +92,7 @@ export async function resolveConfig(sources: ConfigSources): Promise<ResolvedCon
 export async function loadConnectors(file: string): Promise<NodeConfig['connectors']> {
   const keys = configKeys()
   const key = keys.find(({ path }) => path === 'connectors') as ConfigKey
-  const [found] = (await fileValues(file, keys, [])).get(key.path) ?? []
+  const found = (await fileValues(file, keys, [])).get(key.path)
   if (found === undefined) return []
   const faults = valueFaults(key, found.value)
   const connectors = faults.length === 0 ? configSchema.shape.connectors.parse(found.value) : []
@@ -111,7 +106,7 @@ export async function loadConnectors(file: string): Promise<NodeConfig['connecto
 export async function loadRules(file: string): Promise<NodeConfig['rules']> {
   const keys = configKeys()
   const key = keys.find(({ path }) => path === 'rules') as ConfigKey
-  const [found] = (await fileValues(file, keys, [])).get(key.path) ?? []
+  const found = (await fileValues(file, keys, [])).get(key.path)
   if (found === undefined) throw invalidConfig([`${file} has no rules list; rules: [] deletes all rules`])
   const faults = valueFaults(key, found.value)
   if (faults.length > 0) throw invalidConfig(faults.map(fault => `${key.path} (${found.origin}): ${fault}`))
@@ -125,9 +120,12 @@ export async function overriddenKeys(
   paths: readonly string[],
 ): Promise<string[]> {
   const fromFile = await fileValues(file, configKeys(), [])
-  return paths.filter(path =>
-    fromFile.get(path)?.some(({ value }) => !isDeepStrictEqual(value, valueAt(config, path))),
-  )
+  return paths.filter(path => differs(fromFile.get(path), valueAt(config, path)))
+}
+
+/** True if a value is given and is not `other`. */
+function differs(given: SourcedValue | undefined, other: unknown): boolean {
+  return given !== undefined && !isDeepStrictEqual(given.value, other)
 }
 
 export function invalidConfig(faults: readonly string[]): GrapevineError {
@@ -144,16 +142,16 @@ async function fileValues(
   file: string | undefined,
   keys: readonly ConfigKey[],
   faults: string[],
-): Promise<Map<string, SourcedValue[]>> {
-  const values = new Map<string, SourcedValue[]>()
+): Promise<Map<string, SourcedValue>> {
+  const values = new Map<string, SourcedValue>()
   if (file === undefined) return values
-  const known = new Map(keys.flatMap(key => spellingsOf(key)).map(key => [key.path, key]))
+  const known = new Map(keys.map(key => [key.path, key]))
   const isSection = (path: string): boolean => keys.some(key => key.path.startsWith(`${path}.`))
   for (const { path, value, line } of await readConfigFile(file, keys, isSection)) {
     const origin = `file ${file} line ${line}`
     const key = known.get(path)
-    if (key !== undefined) values.set(path, [{ path, value: coerceParsed(key, value), origin }])
-    else if (value === EMPTY_SECTION) values.set(path, [{ path, value, origin }])
+    if (key !== undefined) values.set(path, { value: coerceParsed(key, value), origin })
+    else if (value === EMPTY_SECTION) values.set(path, { value, origin })
     else if (faults.length >= UNKNOWN_KEYS_MAX) continue
     else if (path === '') faults.push(`(${origin}): expected a mapping of sections like "mqtt:"`)
     else if (isSection(path)) faults.push(`${path} (${origin}): expected a mapping, got ${show(value)}`)
@@ -163,40 +161,29 @@ async function fileValues(
   return values
 }
 
-/** Returns the values that the flags, the environment and the file give to `key` under any of its names, in order of precedence. */
+/** Returns the values that the flags, the environment and the file give to `key`, in order of precedence. */
 function givenValues(
   key: ConfigKey,
   { flags, flagNames, env }: ConfigSources,
-  fromFile: ReadonlyMap<string, SourcedValue[]>,
-  faults: string[],
+  fromFile: ReadonlyMap<string, SourcedValue>,
 ): SourcedValue[] {
-  const spellings = spellingsOf(key)
-  const bySource = [
-    spellings.flatMap(one =>
-      textValue(one, flags[one.path], `flag ${flagNames?.get(one.path) ?? `--${one.path}`}`),
-    ),
-    spellings.flatMap(one => textValue(one, env[one.variable], `variable ${one.variable}`)),
-    spellings.flatMap(one => fromFile.get(one.path) ?? []),
+  const { path, variable } = key
+  const inFile = fromFile.get(path)
+  return [
+    ...textValue(key, flags[path], `flag ${flagNames?.get(path) ?? `--${path}`}`),
+    ...textValue(key, env[variable], `variable ${variable}`),
+    ...(inFile === undefined ? [] : [inFile]),
   ]
-  for (const [current, former] of bySource)
-    if (current !== undefined && former !== undefined && current.value !== former.value)
-      faults.push(`${key.path} (${current.origin}): ${conflictWith(former.path)}`)
-  return bySource.flat().map(given => ({
-    ...given,
-    value: withCurrentNames(given.value, key.path, (path, message) =>
-      faults.push(`${path} (${given.origin}): ${message}`),
-    ),
-  }))
 }
 
 function textValue(key: ConfigKey, text: string | boolean | undefined, origin: string): SourcedValue[] {
   if (text === undefined) return []
-  return [{ path: key.path, value: typeof text === 'string' ? coerce(key, text.trim()) : text, origin }]
+  return [{ value: typeof text === 'string' ? coerce(key, text.trim()) : text, origin }]
 }
 
 function presetValue(presets: ConfigSources['presets'], path: string): SourcedValue[] {
   const value = presets?.[path]
-  return value === undefined ? [] : [{ path, value, origin: 'default of this command' }]
+  return value === undefined ? [] : [{ value, origin: 'default of this command' }]
 }
 
 function nest(values: ReadonlyMap<string, unknown>): Record<string, unknown> {

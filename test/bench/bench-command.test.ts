@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { listScenarios, planBench, type BenchArguments } from '../../bench/bench-command.ts'
-import { allScenarios, replacedScenarios } from '../../bench/scenarios/all-scenarios.ts'
+import { allScenarios } from '../../bench/scenarios/all-scenarios.ts'
 
 const given: BenchArguments = {
   ...{ scenarios: [], seconds: '3', repeat: '3', against: 'mosquitto,aedes', mqtt: '3.1.1' },
@@ -65,18 +65,6 @@ describe('planBench', () => {
     assert(ids.includes('mesh-match') && ids.includes('mesh-remote-match'), ids.join())
     assert(ids.includes('mesh-remote-changes'), ids.join())
     assert(ids.every(id => id.startsWith('mesh-')))
-  })
-
-  it('selects the successors of a scenario that was replaced', () => {
-    assert.deepEqual(replacedScenarios.get('mesh-nats'), ['cluster-qos0-nats'])
-    for (const [former, successors] of replacedScenarios) {
-      const plan = planBench({ ...given, scenarios: [former] })
-      assert(!('mistake' in plan), former)
-      assert.deepEqual(
-        plan.scenarios.map(({ id }) => id),
-        successors,
-      )
-    }
   })
 
   it('resizes only the scenarios that take a flag', () => {

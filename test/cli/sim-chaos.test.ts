@@ -55,12 +55,11 @@ describe('grapevine sim chaos', function () {
     assert.match(counts ?? '', /^2 seeds, 0 failed; /)
   })
 
-  for (const flag of ['--jobs', '--workers'])
-    it(`takes the number of parallel seeds from ${flag}`, async () => {
-      const { code, stderr } = await runCli(['sim', 'chaos', flag, '0'])
-      assert.equal(code, 2)
-      assert.match(stderr, new RegExp(`${flag.slice(2)}: .* 1 to 256`))
-    })
+  it('takes the number of parallel seeds from --jobs', async () => {
+    const { code, stderr } = await runCli(['sim', 'chaos', '--jobs', '0'])
+    assert.equal(code, 2)
+    assert.match(stderr, /jobs: .* 1 to 256/)
+  })
 
   it('reports no interruption when all seeds were run', () => {
     const sums = { failed: [], publishes: 10, deliveries: 20, virtualMs: 60_000 }
@@ -101,7 +100,7 @@ describe('the options of a simulated run', () => {
     'in-sync-replicas-min': undefined,
   } as const
 
-  it('take the replication flags under their current and former names', () => {
+  it('take the replication flags', () => {
     const run = runOf({ ...given, 'replication-factor': '3', 'in-sync-replicas-min': '2' })
     assert.deepEqual([run.replicationFactor, run.inSyncReplicasMin], [3, 2])
     assert.deepEqual([runOf(given).replicationFactor, runOf(given).inSyncReplicasMin], [2, 1])

@@ -62,7 +62,7 @@ describe('grapevine sim convergence', function () {
 
   it('writes a CSV row per point and seed, whose median and range are in the table and the HTML report', async () => {
     const [html, csv] = [join(directory, 'report.html'), join(directory, 'runs.csv')]
-    const sweep = ['--nodes', '3', '--mode', 'gossip,etcd', '--seeds', '3', '--filtersPerNode', '5']
+    const sweep = ['--nodes', '3', '--mode', 'gossip,etcd', '--seeds', '3', '--filters-per-node', '5']
     const { code, stdout, stderr } = await spawnCli([...small, ...sweep, '--html', html, '--csv', csv])
     assert.equal(code, 0, stderr)
     const [names = [], ...rows] = (await readFile(csv, 'utf8'))

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
-import { lastRelease, readRelease, releases, surfaceHere } from './released.ts'
+import { lastRelease, surfaceHere } from './released.ts'
 import { losses, type Surface } from './surface.ts'
 
-describe('compatibility of the public interface with earlier releases', () => {
+describe('compatibility of the public interface with the last release', () => {
   let surface: Surface
 
   before(async function () {
@@ -10,15 +10,13 @@ describe('compatibility of the public interface with earlier releases', () => {
     surface = await surfaceHere()
   })
 
-  for (const release of releases) {
-    it(`keeps the commands, flags, configuration, admin API, exports and metrics of ${release}`, async () => {
-      const lost = losses((await readRelease(release)).surface, surface)
-      const message =
-        `this tree breaks the public surface of release ${release}:\n  ${lost.join('\n  ')}\n` +
-        'Restore the old names and add new ones beside them; see "Compatibility" in CONTRIBUTING.md.'
-      assert.equal(lost.length, 0, message)
-    })
-  }
+  it('keeps the commands, flags, configuration, admin API, exports and metrics', async () => {
+    const lost = losses((await lastRelease()).surface, surface)
+    const message =
+      `this tree breaks the public surface of the last release:\n  ${lost.join('\n  ')}\n` +
+      'See "Compatibility" in CONTRIBUTING.md.'
+    assert.equal(lost.length, 0, message)
+  })
 
   it('detects a removed name, a value that is no longer accepted and a new required parameter', async () => {
     const route = { of: 'route GET /health', what: 'parameter name' }

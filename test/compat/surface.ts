@@ -8,7 +8,7 @@ import ts from 'typescript'
 import type { Argv, CommandModule, Options } from 'yargs'
 import { z } from 'zod'
 import { addCommands } from '../../cli/commands/all-commands.ts'
-import { acceptedKeys, type ConfigKey } from '../../src/config/config-keys.ts'
+import { configKeys, type ConfigKey } from '../../src/config/config-keys.ts'
 import { errorCodes } from '../../core/errors.ts'
 import { logEvents } from '../support/log-events.ts'
 import { describedMetrics } from '../support/metrics-document.ts'
@@ -35,7 +35,7 @@ export async function currentSurface(openApi: OpenApi, metrics: string): Promise
   describeExports(lines)
   describeMetrics(lines, metrics)
   for (const event of [...logEvents(), ...RETIRED_EVENTS]) lines.promise(`log event ${event}`)
-  const values = Object.fromEntries(acceptedKeys().map(key => [key.path, valuesOf(key)]))
+  const values = Object.fromEntries(configKeys().map(key => [key.path, valuesOf(key)]))
   return { promises: lines.promises, demands: lines.demands, values }
 }
 
@@ -54,7 +54,7 @@ export function losses(released: Surface, current: Surface): string[] {
   const promises = new Set(current.promises)
   const demanded = new Set(released.demands.map(demandLine))
   const known = new Set(released.promises)
-  const keys = new Map(acceptedKeys().map(key => [key.path, key]))
+  const keys = new Map(configKeys().map(key => [key.path, key]))
   return [
     ...released.promises.filter(line => !promises.has(line)).map(line => `gone: ${line}`),
     ...current.demands
@@ -100,7 +100,7 @@ function valuesOf({ kind, choices, schema }: ConfigKey): readonly unknown[] {
 /** Records the public commands with their arguments and flags, by passing their builders a fake yargs instance. */
 async function describeCommands(lines: Lines): Promise<void> {
   const commands: { readonly parent: string; readonly module: CommandModule }[] = []
-  const keys = new Set(acceptedKeys().map(({ path }) => path))
+  const keys = new Set(configKeys().map(({ path }) => path))
 
   const recorder = (of: string): Argv => {
     const flag = (name: string, options: Options): void => {

@@ -88,7 +88,7 @@ describe('migrate, backup and restore', function () {
   function untilReplicated({ adminUrl }: BrokerProcess, workers = 1): Promise<void> {
     return eventually(async () => {
       const metrics = await (await fetch(`${adminUrl}/metrics`)).text()
-      assert.equal(metrics.match(/^grapevine_store_copy_in_sync(\{.*\})? 1$/gm)?.length, workers)
+      assert.equal(metrics.match(/^grapevine_replica_in_sync(\{.*\})? 1$/gm)?.length, workers)
     })
   }
 

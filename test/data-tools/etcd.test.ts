@@ -210,10 +210,7 @@ describe('data directories and etcd', function () {
       const config = configOf('a', { etcd, dir: 'restored' })
       await assert.rejects(restore(file, config, options), /a is a member of the cluster/)
       await eventually(async () =>
-        assert.match(
-          await (await fetch(`${a.adminUrl}/metrics`)).text(),
-          /^grapevine_store_copy_in_sync 1$/m,
-        ),
+        assert.match(await (await fetch(`${a.adminUrl}/metrics`)).text(), /^grapevine_replica_in_sync 1$/m),
       )
       await a.stop()
       await assert.rejects(restore(file, config, options), /b holds a replica of a/)

@@ -156,15 +156,14 @@ describe('deploy/monitoring, evaluated by promtool', function () {
     )
   })
 
-  it('reports a crash loop, also between two starts and on release 0.5.0, but not planned restarts', () => {
+  it('reports a crash loop, also between two starts, but not planned restarts', () => {
     const restarts = { ...healthy(3), process_start_time_seconds: `0+60x${MINUTES}` }
     assertFiring(
       [
-        ...node('old', restarts),
         ...node('planned', { ...restarts, grapevine_recent_crashes: steady(0) }),
         ...node('crashing', { ...healthy(3), 'grapevine_health_warnings kind="crash-loop"': '1+0x16 stale' }),
       ],
-      ...['NodeCrashLooping instance="old"', 'NodeCrashLooping instance="crashing"'],
+      'NodeCrashLooping instance="crashing"',
     )
   })
 
@@ -184,19 +183,13 @@ describe('deploy/monitoring, evaluated by promtool', function () {
   }
 
   it('names unconsumed and nearly full queues, and spares streams and dead-letter queues', () => {
-    const totals = {
-      ...healthy(3),
-      grapevine_queue_messages: steady(5),
-      grapevine_queue_consumers: steady(0),
-    }
-    const current = { ...totals, grapevine_queue_series_omitted: steady(0) }
+    const current = healthy(3)
     assertFiring(
       [
         ...node('a', { ...current, ...queue('orders', 0, true, 0.1), ...queue('log', 0, false, 1) }),
         ...node('b', { ...current, ...queue('orders', 0, true, 0.1), ...queue('mail', 1, false, 0.9) }),
-        ...node('old', totals),
       ],
-      ...['QueueIdle queue="orders"', 'QueueNearlyFull queue="mail"', 'QueueIdle instance="old"'],
+      ...['QueueIdle queue="orders"', 'QueueNearlyFull queue="mail"'],
     )
   })
 

@@ -91,13 +91,13 @@ describe('the Helm chart @soak', function () {
     assert.equal(zoneSource(pod), undefined)
   })
 
-  it('merges podSecurityContext with its defaults, which also apply if the value is absent', async () => {
+  it('merges podSecurityContext with its defaults, and refuses to run without it', async () => {
     const defaults = (await podWith()).securityContext
     const changed = (await podWith('podSecurityContext.runAsUser=7', 'podSecurityContext.fsGroup=null'))
       .securityContext
     assert.deepEqual({ ...changed, fsGroup: 1000 }, { ...defaults, runAsUser: 7 })
     assert.ok(!('fsGroup' in changed))
-    assert.deepEqual((await podWith('podSecurityContext=null')).securityContext, defaults)
+    await assert.rejects(podWith('podSecurityContext=null'), /podSecurityContext is missing/)
   })
 
   it('routes by client address only with service.sticky', async () => {

@@ -119,14 +119,17 @@ describe('deployment', function () {
     })
   })
 
-  it('a node without replication still exports grapevine_stand_ins, the failover gauge that alerts query', async () => {
+  it('a node without replication still exports grapevine_promoted_replicas, the failover gauge that alerts query', async () => {
     const mesh = await RealMesh.start({
       nodeIds: ['a'],
       store: 'shared',
       config: { sessions: { replicationFactor: 1 } },
     })
     try {
-      assert.match(await (await fetch(`${mesh.node(0).adminUrl}/metrics`)).text(), /^grapevine_stand_ins 0$/m)
+      assert.match(
+        await (await fetch(`${mesh.node(0).adminUrl}/metrics`)).text(),
+        /^grapevine_promoted_replicas 0$/m,
+      )
     } finally {
       await mesh.close()
     }

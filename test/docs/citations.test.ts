@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { PRINTED_PATHS, PRINTED_RUNBOOK_SECTIONS } from './printed-paths.ts'
 
 const root = join(import.meta.dirname, '../..')
 
@@ -94,14 +93,6 @@ describe('links to and from the documents', function () {
   it('stay inside the npm package, except for the links from ARCHITECTURE.md to the source code', () => {
     const pages = trackedFiles('*.md', ':!ARCHITECTURE.md').filter(isPacked)
     assertAll(pages, linksOf, isPacked)
-  })
-
-  it('lead from the messages, alerts and deployment files of every release to a packaged page and section', () => {
-    const sections = PRINTED_RUNBOOK_SECTIONS.map(title => `docs/operate/RUNBOOK.md#${anchorOf(title)}`)
-    assert.deepEqual(
-      [...PRINTED_PATHS, ...sections].filter(target => !resolves(target) || !isPacked(target)),
-      [],
-    )
   })
 
   it('lead from messages, comments and deployment files to current pages and sections', () => {

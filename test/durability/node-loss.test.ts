@@ -17,7 +17,7 @@ describe('A broker that is permanently lost with its disk', function () {
     const subscriber = connect('a', { clientId: 'keeps', clean: true })
     await connected(subscriber)
     await subscriber.subscribeAsync('t/#', { qos: 1 })
-    await until(async () => (await brokers.get('a')?.metric('grapevine_store_copy_in_sync')) === 1)
+    await until(async () => (await brokers.get('a')?.metric('grapevine_replica_in_sync')) === 1)
     await subscriber.endAsync()
     const publisher = connect('b', { clientId: 'sends', clean: true })
     await connected(publisher)

@@ -36,7 +36,7 @@ describe('The process of a promoted replica', function () {
       await connected(client)
       await client.endAsync()
     }
-    await until(async () => (await brokers.get('a')?.metric('grapevine_store_copy_in_sync')) === 1)
+    await until(async () => (await brokers.get('a')?.metric('grapevine_replica_in_sync')) === 1)
     const host = brokers.get('b')!
     const drain = await fetch(`${host.adminUrl}/api/v1/drain`, {
       ...{ method: 'POST', headers: { 'content-type': 'application/json' } },
@@ -44,7 +44,7 @@ describe('The process of a promoted replica', function () {
     })
     assert.equal(drain.status, 202)
     await loseNode('a')
-    await until(async () => (await host.metric('grapevine_stand_in_sessions')) === SESSIONS)
+    await until(async () => (await host.metric('grapevine_promoted_replica_sessions')) === SESSIONS)
     return host
   }
 
@@ -52,7 +52,7 @@ describe('The process of a promoted replica', function () {
     const { sessionPresent } = await connected(connect('b', { clientId: 'sensor-0', clean: false }))
     assert.equal(sessionPresent, true)
     await until(() => brokers.get('b')!.output.includes('"failover.complete"'))
-    assert.equal(await brokers.get('b')?.metric('grapevine_stand_ins'), 0)
+    assert.equal(await brokers.get('b')?.metric('grapevine_promoted_replicas'), 0)
   }
 
   it('is restarted after a crash and exits when the replica host is killed; the restarted host completes the failover', async () => {
@@ -60,8 +60,8 @@ describe('The process of a promoted replica', function () {
     process.kill(childPids(host)[0]!, 'SIGKILL')
     await until(() => childPids(host).length === 2)
     assert.match(host.output, /the process of the promoted replica was killed by SIGKILL/)
-    await until(async () => (await host.metric('grapevine_stand_in_sessions')) === SESSIONS)
-    assert.equal(await host.metric('grapevine_stand_ins'), 1)
+    await until(async () => (await host.metric('grapevine_promoted_replica_sessions')) === SESSIONS)
+    assert.equal(await host.metric('grapevine_promoted_replicas'), 1)
     await host.kill()
     await until(() => hasEnded(childPids(host)[1]!))
     await boot('b', LEASE)
@@ -87,7 +87,7 @@ describe('The process of a promoted replica', function () {
         await until(async () =>
           /"at":"b"/.test(await (await fetch(`${host.adminUrl}/cluster/status`)).text()),
         )
-        await until(async () => (await brokers.get('a')?.metric('grapevine_store_copy_in_sync')) === 1)
+        await until(async () => (await brokers.get('a')?.metric('grapevine_replica_in_sync')) === 1)
       }
       if (isStale) {
         await storeSession('earlier')
@@ -125,7 +125,7 @@ describe('The process of a promoted replica', function () {
       await connected(client)
       await client.endAsync()
     }
-    await until(async () => (await brokers.get('a')?.metric('grapevine_store_copy_in_sync')) === 1)
+    await until(async () => (await brokers.get('a')?.metric('grapevine_replica_in_sync')) === 1)
     await loseNode('a')
     for (const id of ['b', 'c']) {
       const { sessionPresent } = await connected(connect(id, { clientId: `via-${id}`, clean: false }))
@@ -150,7 +150,7 @@ describe('The process of a promoted replica', function () {
     sensor.on('message', () => (isRouted = true))
     await until(() => publisher.publishAsync('open/probe', '').then(() => isRouted))
     await sensor.endAsync()
-    await until(async () => (await brokers.get('a')?.metric('grapevine_store_copy_in_sync')) === 1)
+    await until(async () => (await brokers.get('a')?.metric('grapevine_replica_in_sync')) === 1)
     await loseNode('a')
     const publishBoth = (): Promise<unknown> =>
       Promise.all(['secret/1', 'open/1'].map(topic => publisher.publishAsync(topic, '', { qos: 1 })))

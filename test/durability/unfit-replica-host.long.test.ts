@@ -17,7 +17,7 @@ describe('A broker that is permanently lost with its disk', function () {
       await client.subscribeAsync(Array.from({ length: 10 }, (_, j) => `${i}/${j}/`.padEnd(40_000, 'x')))
       await client.endAsync()
     }
-    await until(async () => (await brokers.get('a')?.metric('grapevine_store_copy_in_sync')) === 1)
+    await until(async () => (await brokers.get('a')?.metric('grapevine_replica_in_sync')) === 1)
     const own = connect('b', { clientId: 'own', clean: true })
     await connected(own)
     await loseNode('a')

@@ -6,8 +6,8 @@ export async function replicasInSync(lab: ClusterLab, nodeIds: readonly string[]
     Promise.all(nodeIds.map(nodeId => lab.metric(nodeId, name)))
   let seen = ''
   const count = async (): Promise<boolean> => {
-    const inSync = await read('grapevine_store_copy_in_sync')
-    const promotedReplicas = await read('grapevine_stand_ins')
+    const inSync = await read('grapevine_replica_in_sync')
+    const promotedReplicas = await read('grapevine_promoted_replicas')
     seen = `in sync: ${inSync.join()}; stand-ins: ${promotedReplicas.join()}`
     return inSync.every(value => value === 1) && promotedReplicas.every(value => value === 0)
   }

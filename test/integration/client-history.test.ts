@@ -53,7 +53,7 @@ describe('client history', function () {
       body: JSON.stringify({ by: 'user', value: 'eve' }),
     })
     await assert.rejects(mesh.connect(0, 'bad "one"', { username: 'eve', password: 'x' }))
-    const { stdout, code } = await runCli(['story', 'bad "one"', '--admin', mesh.node(0).adminUrl])
+    const { stdout, code } = await runCli(['history', 'bad "one"', '--admin', mesh.node(0).adminUrl])
     assert.equal(code, 0)
     assert.match(stdout, /node-1 +connected +127\.0\.0\.1:\d+ +eve +MQTT 5\.0, with a new session/)
     assert.match(stdout, /node-1 +disconnected .* topic has too many levels/)

@@ -104,10 +104,7 @@ describe(`a managed etcd with ${RECORDS} ownership records @soak`, function () {
     // Only a node with an in-sync replica can fail over.
     for (const { adminUrl } of nodes)
       await eventually(async () =>
-        assert.match(
-          await (await fetch(`${adminUrl}/metrics`)).text(),
-          /^grapevine_store_copy_in_sync\S* 1$/m,
-        ),
+        assert.match(await (await fetch(`${adminUrl}/metrics`)).text(), /^grapevine_replica_in_sync\S* 1$/m),
       )
     const mqttPorts = nodes.map(({ mqttPort }) => mqttPort)
     await traffic.start(mqttPorts)

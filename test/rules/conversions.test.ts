@@ -24,12 +24,10 @@ function assertResults(results: Record<string, string | RegExp>, payload?: strin
 }
 
 describe('values in expressions', () => {
-  it('keep the fraction of a written time, and never swap its day and month', () => {
+  it('refuse a time that is not written as in RFC 3339', () => {
     assertResults({
-      'timestamp("2023-11-14 22:13:20.123456 UTC")': '2023-11-14T22:13:20.123456Z',
-      'timestamp("2023/11/14 22:13:20.000456789")': '2023-11-14T22:13:20.000456789Z',
-      'timestamp("05.03.2023 22:13:20.123")': /RFC 3339/,
-      'timestamp("2023.03.05 22:13:20.123")': '2023-03-05T22:13:20.123Z',
+      'timestamp("Tue, 14 Nov 2023 22:13:20 GMT")': /RFC 3339/,
+      'timestamp("05.03.2026 10:11:12 UTC")': /RFC 3339/,
     })
   })
 
@@ -138,16 +136,7 @@ describe('values in expressions', () => {
     const { TZ } = process.env
     process.env['TZ'] = 'Asia/Tokyo'
     try {
-      for (const text of [
-        '2026-03-05T10:11:12.000',
-        '2026-03-05 10:11:12',
-        '2026-03-05T11:11:12+0100',
-        '2026-03-05 10:11:12 UTC',
-        'Thu Mar  5 10:11:12 2026',
-        'Thu, 05 Mar 2026 10:11:12 GMT',
-        '5 Mar 2026 05:11:12 -0500',
-        '2026/03/05 10:11:12.000',
-      ])
+      for (const text of ['2026-03-05T10:11:12.000', '2026-03-05 10:11:12', '2026-03-05T11:11:12+0100'])
         assert.equal(render('timestamp(text)', text), '2026-03-05T10:11:12.000Z', text)
     } finally {
       if (TZ === undefined) delete process.env['TZ']

@@ -9,14 +9,13 @@ export interface Route {
 
 interface Operation {
   readonly summary: string
-  readonly deprecated?: boolean
   readonly 'x-role': string
   readonly parameters?: readonly { readonly name: string; readonly in: string; readonly required: boolean }[]
   readonly requestBody?: { readonly content: { readonly 'application/json': { readonly schema: Body } } }
 }
 
 interface Body {
-  readonly properties?: Readonly<Record<string, { readonly deprecated?: boolean }>>
+  readonly properties?: Readonly<Record<string, unknown>>
   readonly required?: readonly string[]
 }
 
@@ -33,21 +32,19 @@ authenticated request to an \`operator\` route is written to the [audit log](../
 GET and DELETE in the query string; \`?\` marks optional input.
 `
 
-/** Returns the routes of an OpenAPI document, sorted by path, without former names. */
+/** Returns the routes of an OpenAPI document, sorted by path. */
 export function describedRoutes(openApi: string): Route[] {
   const { paths } = JSON.parse(openApi) as { paths: Record<string, Record<string, Operation>> }
   return Object.keys(paths)
     .sort()
     .flatMap(path =>
-      Object.entries(paths[path] ?? {})
-        .filter(([, { deprecated }]) => deprecated !== true)
-        .map(([method, operation]) => ({
-          method: method.toUpperCase(),
-          path,
-          role: operation['x-role'],
-          summary: operation.summary,
-          inputs: inputsOf(operation),
-        })),
+      Object.entries(paths[path] ?? {}).map(([method, operation]) => ({
+        method: method.toUpperCase(),
+        path,
+        role: operation['x-role'],
+        summary: operation.summary,
+        inputs: inputsOf(operation),
+      })),
     )
 }
 
@@ -64,8 +61,6 @@ function inputsOf({ parameters = [], requestBody }: Operation): string[] {
   const { properties = {}, required = [] } = requestBody?.content['application/json'].schema ?? {}
   return [
     ...parameters.filter(parameter => parameter.in === 'query'),
-    ...Object.keys(properties)
-      .filter(name => properties[name]?.deprecated !== true)
-      .map(name => ({ name, required: required.includes(name) })),
+    ...Object.keys(properties).map(name => ({ name, required: required.includes(name) })),
   ].map(input => (input.required ? input.name : `${input.name}?`))
 }

@@ -93,8 +93,8 @@ export async function survivesOutage(destination: OutageDestination): Promise<Re
     await until('every node has an in-sync replica', async () => {
       const read = (name: string) => Promise.all([...brokers.values()].map(broker => broker.metric(name)))
       const [inSync, promoted] = [
-        await read('grapevine_store_copy_in_sync'),
-        await read('grapevine_stand_ins'),
+        await read('grapevine_replica_in_sync'),
+        await read('grapevine_promoted_replicas'),
       ]
       return inSync.every(value => value === 1) && promoted.every(value => value === 0)
     })

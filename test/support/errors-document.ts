@@ -23,7 +23,7 @@ const remedies: Partial<Record<ErrorCode, string>> = {
   ETCD_UNSUPPORTED: 'Use etcd 3.4 or later.',
   HEAP_TOO_SMALL: 'Add memory, or raise `--max-old-space-size` in `NODE_OPTIONS`.',
   MEMBER_SILENT: 'Check `grapevine nodes`, or use the admin address of that node.',
-  CLUSTER_TOO_OLD: 'Upgrade [through 0.6.0, or by a full stop](../operate/UPGRADING.md#releases-before-060).',
+  CLUSTER_TOO_OLD: 'Upgrade [through 0.7.0, or by a full stop](../operate/UPGRADING.md#releases-before-070).',
   NODE_ID_TAKEN: 'See [two nodes have the same id](../operate/RUNBOOK.md#two-nodes-have-the-same-id).',
   NODE_UNKNOWN: 'List the members with `grapevine nodes`.',
   PORT_IN_USE: 'Stop the other process, or choose another port.',

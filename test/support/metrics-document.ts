@@ -38,8 +38,7 @@ export function describedMetrics(scrape: string): readonly DescribedMetric[] {
 
 /** Returns docs/reference/METRICS.md, not yet formatted. */
 export function metricsMarkdown(scrape: string): string {
-  const current = describedMetrics(scrape).filter(({ help }) => !help.startsWith('Former name of '))
-  const rows = current.map(({ name, type, help, labels }) => {
+  const rows = describedMetrics(scrape).map(({ name, type, help, labels }) => {
     const unit = UNITS.find(([pattern]) => pattern.test(name))?.[1] ?? ''
     const labelled = [...labels]
       .map(([label, values]) =>

@@ -8,7 +8,6 @@ import { defineCommand, operandOf } from '../../define-command.ts'
 
 export const historyCommand = defineCommand({
   command: 'history [client]',
-  aliases: ['story'],
   describe: 'Show the recent history of a client on all nodes: connects, disconnects and their reasons',
   builder: yargs =>
     addAdminOptions(yargs).positional('client', {

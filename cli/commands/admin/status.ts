@@ -13,7 +13,6 @@ import { renderEtcd } from '../../views/etcd-view.ts'
 import { renderStatus } from '../../views/status-view.ts'
 import { printResult } from '../../io.ts'
 import { clusterOps, type ManagedEtcdStatus } from '../../../src/schemas/admin/cluster.ts'
-import type { HealthWarning } from '../../../src/schemas/admin/health.ts'
 
 const WAIT_SECONDS_MAX = 86_400
 const WAIT_NODES_MAX = 10_000
@@ -51,11 +50,7 @@ export const statusCommand = defineCommand({
       argv,
       {
         ...status,
-        checks: [
-          ...status.checks,
-          ...warnings.flatMap(connectorChecks),
-          ...unknownConnectorChecks(connectorsError),
-        ],
+        checks: [...status.checks, ...unknownConnectorChecks(connectorsError)],
         warnings,
         ...(mode && { mode }),
         ...(etcd && { etcd }),
@@ -88,13 +83,6 @@ function waitGoal({
     nodesMin: wholeNumber('nodes', nodes ?? '1', 1, WAIT_NODES_MAX),
     timeoutMs: 1000 * quantity('timeout', timeout ?? '2m', 'seconds', 1, WAIT_SECONDS_MAX),
   }
-}
-
-/** The JSON output also lists failing connectors among `checks`, where scripts for earlier releases read them. */
-function connectorChecks({ connector, message }: HealthWarning): NodeStatusView['checks'] {
-  if (connector === undefined) return []
-  const name = `connector ${connector}`
-  return [{ name, ok: true, warns: true, detail: message.replace(`${name}: `, '') }]
 }
 
 function unknownConnectorChecks(error: string | undefined): NodeStatusView['checks'] {

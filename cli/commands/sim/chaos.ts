@@ -23,20 +23,17 @@ export const chaosCommand = defineCommand({
         ...TEXT,
         describe: 'seeds to run in parallel (default: one per CPU); does not affect the results',
       })
-      .option('workers', { ...TEXT, hidden: true, conflicts: 'jobs' })
       .options(runOptions),
   handler: async argv => {
     const { chaos, describeFailure, describeSummary } = await import('../../../sim/chaos/chaos-command.ts')
     const signal = untilInterrupted()
-    // --workers is the former name of --jobs.
-    const jobsFlag = argv.workers === undefined ? 'jobs' : 'workers'
-    const jobs = argv[jobsFlag]
+    const { jobs } = argv
     const plan = {
       from: wholeNumber('from', argv.from, 0, 2 ** 32 - 1),
       seeds: wholeNumber('seeds', argv.seeds, 1, 1_000_000),
       isShrinking: argv.shrink,
       commit: commit(),
-      threads: jobs === undefined ? availableParallelism() : wholeNumber(jobsFlag, jobs, 1, 256),
+      threads: jobs === undefined ? availableParallelism() : wholeNumber('jobs', jobs, 1, 256),
       ...runOf(argv),
     }
     const bar = progressBar(`${plan.seeds} seeds`)

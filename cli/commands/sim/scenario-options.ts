@@ -8,8 +8,6 @@ export async function scenarioOptions(): Promise<Record<string, Options>> {
   const options: Record<string, Options> = {}
   for (const [field, schema] of Object.entries(scenarioFields)) {
     const { items, default: preset, ...single } = schema.toJSONSchema() as ValueSchema
-    // The camelCase spelling is accepted too.
-    if (flagOf(field) !== field) options[field] = { requiresArg: true, hidden: true }
     options[flagOf(field)] = {
       requiresArg: true,
       describe: `${schema.description ?? ''} [${typeText(items ?? single)}]`,
@@ -31,7 +29,7 @@ export async function scenarioFlags(
   const { flagOf } = await import('../../../sim/parameters.ts')
   const input: Record<string, unknown> = {}
   for (const field of Object.keys(scenarioFields)) {
-    const given = argv[flagOf(field)] ?? argv[field]
+    const given = argv[flagOf(field)]
     if (given !== undefined) input[field] = scenarioValue(field, given)
   }
   return input

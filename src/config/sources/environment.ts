@@ -1,11 +1,11 @@
-import { spellingsOf, type ConfigKey } from '../config-keys.ts'
+import type { ConfigKey } from '../config-keys.ts'
 import { nearestName } from '../nearest-name.ts'
 
 const SERVICE_LINK = /_SERVICE_(HOST|PORT(_[A-Z0-9_]+)?)$|_PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?$/
 
 /** Returns one fault per unknown `GRAPEVINE_` variable, so that a misspelling is noticed. Skips those that Kubernetes injects. */
 export function unknownVariables(env: NodeJS.ProcessEnv, keys: readonly ConfigKey[]): string[] {
-  const known = new Set(keys.flatMap(key => spellingsOf(key)).map(({ variable }) => variable))
+  const known = new Set(keys.map(({ variable }) => variable))
   // The admin commands read these, often in the same environment as the node.
   known.add('GRAPEVINE_ADMIN_CA').add('GRAPEVINE_ADMIN_URL')
   return Object.entries(env)

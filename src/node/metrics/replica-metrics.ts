@@ -3,13 +3,6 @@ import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import type { StoreReplication } from '../../../core/ports/replication/store-replication.ts'
 import { gauge } from '../../../core/metric-builders.ts'
 
-const FORMER_NAMES = new Map([
-  ['replica_in_sync', 'store_copy_in_sync'],
-  ['replicas_hosted', 'store_copies_kept'],
-  ['promoted_replicas', 'stand_ins'],
-  ['promoted_replica_sessions', 'stand_in_sessions'],
-])
-
 /** Metrics of this node's own replicas (PROTOCOL 16). */
 export function ownReplicaMetrics(
   replica: () => MemberReplica | undefined,
@@ -39,7 +32,7 @@ export function ownReplicaMetrics(
       'How long a replica of this node has been lagging or missing; 0 while all have every acknowledged write. Absent without etcd or with `sessions.replicationFactor: 1`.',
       () => lagMs() / 1000,
     ),
-  ].flatMap(withFormerName)
+  ]
 }
 
 export function hostedReplicaMetrics(
@@ -68,12 +61,5 @@ export function hostedReplicaMetrics(
       'Sessions of promoted replicas that have not migrated yet.',
       () => promotedReplicas.sessionCount,
     ),
-  ].flatMap(withFormerName)
-}
-
-function withFormerName(metric: Metric): Metric[] {
-  const name = FORMER_NAMES.get(metric.name)
-  return name === undefined
-    ? [metric]
-    : [metric, { ...metric, name, help: `Former name of grapevine_${metric.name}.` }]
+  ]
 }

@@ -8,7 +8,7 @@ import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import { createAdminServer, type AdminServerOptions } from '../../admin/admin-server.ts'
 import { Callers } from '../../admin/callers.ts'
 import { givenSources } from '../../config/listener-rules.ts'
-import { withCurrentNames } from '../../config/renamed-keys.ts'
+import { refuseUnknownKeys } from '../../config/parse-config.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import { firstClientWorker, workerCount } from '../../config/worker-count.ts'
 import { pause } from '../../../core/backoff.ts'
@@ -61,11 +61,11 @@ import { UserStores } from './user-stores.ts'
  * `GrapevineError` for problems that an operator can fix, leaving nothing open.
  */
 export function createNode(config: NodeConfig, components: NodeComponents = {}): Promise<GrapevineNode> {
-  // A program may have overridden a key of the parsed configuration under its former name.
-  return keepingAlive(openNode(withCurrentNames(config, '') as NodeConfig, components))
+  return keepingAlive(openNode(config, components))
 }
 
 async function openNode(config: NodeConfig, components: NodeComponents): Promise<GrapevineNode> {
+  refuseUnknownKeys(config)
   if (components.worker === undefined && workerCount(config) > 1)
     throw configError(
       'node.workers: an embedded node is a single process; remove the setting, or use grapevine start',

@@ -24,11 +24,6 @@ const DURATION_PART = /(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|ms|s|m|h)/g
 const ISO_TIME =
   /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?::((?:[0-5]\d|60)(?:\.\d+)?))? ?(?:Z|([+-](?:[01]\d|2[0-3]))(?::?([0-5]\d))?)?$/i
 
-const TIME_OF_DAY = /\d+:\d[\d:.]*(?: ?[AP]M)?/i
-const ZONE = /(?<![a-z])(?:GMT|UTC?|Z|[ECMP][SD]T)\b|(?<=:.*)[+-]\d[\d:]*$/gi
-/** As in 05.03.2026, which `Date` would read as 3 May. */
-const DAY_FIRST = /(?<![\d.:])\d\d?\. ?\d\d?\. ?\d{4}/
-
 export class Timestamp {
   /** Since 1970. */
   readonly nanos: bigint
@@ -43,7 +38,7 @@ export class Timestamp {
 
   /** A time without an offset is in UTC. */
   static parse(text: string): Timestamp {
-    const timestamp = parseIsoTime(text) ?? parseWrittenTime(text)
+    const timestamp = parseIsoTime(text)
     if (timestamp === undefined)
       throw new Error('expected a valid RFC 3339 time, such as 2026-03-05T10:11:12Z')
     return timestamp
@@ -113,20 +108,6 @@ export function parseIsoTime(text: string): Timestamp | undefined {
   if (Number.isNaN(ms) || !new Date(date).toISOString().startsWith(date)) return undefined
   const nanos = scaled(seconds, 9)
   return minute === '24:00' && nanos > 0n ? undefined : new Timestamp(BigInt(ms) * MILLISECOND + nanos)
-}
-
-/** Reads the other forms that version 0.3.0 accepted, such as the HTTP date `Tue, 14 Nov 2023 22:13:20 GMT`. */
-function parseWrittenTime(text: string): Timestamp | undefined {
-  if (!/^[\w ,.:/+-]{20,30}$/.test(text) || !TIME_OF_DAY.test(text) || /\dT/i.test(text)) return undefined
-  const local = text.replace(ZONE, '')
-  const inUtc = new Date(`${local} UTC`)
-  // `Date` invents a missing year or day, and moves an invalid day to the next month.
-  const numbers = local.replace(TIME_OF_DAY, '').split(/\D+/).map(Number)
-  if (!numbers.includes(inUtc.getUTCFullYear()) || !numbers.includes(inUtc.getUTCDate())) return undefined
-  const ms = local === text ? inUtc.getTime() : Date.parse(text)
-  if (Number.isNaN(ms) || ISO_TIME.test(text) || DAY_FIRST.test(text)) return undefined
-  const [, fraction = '0'] = /:\d+:\d+(\.\d+)/.exec(text) ?? []
-  return new Timestamp(BigInt(ms) * MILLISECOND + (scaled(fraction, 9) % MILLISECOND))
 }
 
 /** Returns the power of ten that converts the unit to nanoseconds. */

@@ -9,16 +9,6 @@ securityContext:
   capabilities: { drop: [ALL] }
 {{- end }}
 
-{{- /* Repeats the default of podSecurityContext, which `helm upgrade --reuse-values` omits for a release of chart 0.4.0 or earlier. */ -}}
-{{- define "grapevine.defaultSecurityContext" -}}
-runAsNonRoot: true
-runAsUser: 1000
-runAsGroup: 1000
-fsGroup: 1000
-fsGroupChangePolicy: OnRootMismatch
-seccompProfile: { type: RuntimeDefault }
-{{- end }}
-
 {{- /* The node's environment variables, without extraEnv. */ -}}
 {{- define "grapevine.env" -}}
 {{- with .Values.heap }}

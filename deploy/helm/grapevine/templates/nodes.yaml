@@ -51,7 +51,7 @@ spec:
       serviceAccountName: {{ .Release.Name }}
       enableServiceLinks: false
       securityContext:
-        {{- .Values.podSecurityContext | default (include "grapevine.defaultSecurityContext" . | fromYaml) | toYaml | nindent 8 }}
+        {{- .Values.podSecurityContext | required "podSecurityContext is missing; upgrade with --reset-then-reuse-values instead of --reuse-values" | toYaml | nindent 8 }}
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
       {{- end }}
