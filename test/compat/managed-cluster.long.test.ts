@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { grapevine } from '../cli/run-cli.ts'
 import { eachWithCluster, VOTERS, type ManagedCluster } from '../managed-etcd/managed-cluster.ts'
 import { releasedSoftware } from './released-software.ts'
-import { clusterBackups, readRelease, releases } from './released.ts'
+import { clusterBackups, releases } from './released.ts'
 import { assertManagedContents, fillManagedCluster, managedSettings } from './stored-managed.ts'
 
 for (const release of readdirSync(clusterBackups)) {
@@ -26,7 +26,7 @@ for (const release of readdirSync(clusterBackups)) {
     })
 
     async function runReleaseAndCrash(): Promise<void> {
-      cluster.program = join(await releasedSoftware((await readRelease(release)).commit), 'bin/grapevine.js')
+      cluster.program = join(await releasedSoftware(release), 'bin/grapevine.js')
       await fillManagedCluster(cluster)
       await Promise.all(VOTERS.map(id => cluster.stop(id, 'SIGKILL')))
       cluster.program = grapevine

@@ -37,12 +37,9 @@ export function surfaceFile(release: string): string {
   return join(import.meta.dirname, 'surfaces', `${release}.json`)
 }
 
-export async function readRelease(release: string): Promise<Release> {
-  return JSON.parse(await readFile(surfaceFile(release), 'utf8')) as Release
-}
-
-export function lastRelease(): Promise<Release> {
-  return readRelease(releases.at(-1)!)
+/** Only the last release has a recorded surface: the names that its manual shows. */
+export async function lastRelease(): Promise<Release> {
+  return JSON.parse(await readFile(surfaceFile(releases.at(-1)!), 'utf8')) as Release
 }
 
 /** Returns this tree's public interface, read from its sources and from a running node. */

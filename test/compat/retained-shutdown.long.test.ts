@@ -6,7 +6,6 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { releasedSoftware } from './released-software.ts'
-import { readRelease } from './released.ts'
 import { eventually } from '../support/polling.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 
@@ -22,7 +21,7 @@ describe('retained messages on real nodes that were offline for longer than reta
   const nodes = new Map<string, BrokerProcess>()
 
   beforeEach(async () => {
-    released = join(await releasedSoftware((await readRelease('114a115')).commit), 'bin/grapevine.js')
+    released = join(await releasedSoftware('114a115'), 'bin/grapevine.js')
     directory = await mkdtemp(join(tmpdir(), 'grapevine-retained-'))
     etcd = await startPrivateEtcd()
   })

@@ -11,7 +11,7 @@ import { checkVoter } from '../../src/managed-etcd/preflight.ts'
 import { cleanEnvironment, runCli } from '../cli/run-cli.ts'
 import { reservePorts, type PortRange } from '../support/free-port-range.ts'
 import { releasedSoftware } from './released-software.ts'
-import { readRelease, releasesSince } from './released.ts'
+import { releasesSince } from './released.ts'
 
 for (const release of releasesSince('7f2782d')) {
   describe(`the files that init of release ${release} wrote`, function () {
@@ -30,7 +30,7 @@ for (const release of releasesSince('7f2782d')) {
       const voters = ['a', 'b', 'c'].map(
         (id, index) => `${id}=127.0.0.${index + 1}:${ports.first + 2 * index}`,
       )
-      const program = join(await releasedSoftware((await readRelease(release)).commit), 'bin/grapevine.js')
+      const program = join(await releasedSoftware(release), 'bin/grapevine.js')
       const args = [program, 'init', ...nodeArgs('a'), '--node.id', 'a', '--voters', voters.join()]
       await promisify(execFile)(process.execPath, args, { env: cleanEnvironment() })
     })

@@ -11,7 +11,7 @@ import {
 } from '../data-tools/sample-data.ts'
 import { eachWithCluster, eventually, VOTERS, type ManagedCluster } from '../managed-etcd/managed-cluster.ts'
 import { releasedSoftware } from './released-software.ts'
-import { readRelease, releasesSince } from './released.ts'
+import { releasesSince } from './released.ts'
 
 for (const release of releasesSince('7f2782d')) {
   describe(`a cluster of release ${release} with a shared retained index and archived watermarks`, function () {
@@ -29,7 +29,7 @@ for (const release of releasesSince('7f2782d')) {
 
     it('starts on its data directories after a crash', async () => {
       cluster.sections = { retained: { sharedIndexMessagesMin: 1 } }
-      cluster.program = join(await releasedSoftware((await readRelease(release)).commit), 'bin/grapevine.js')
+      cluster.program = join(await releasedSoftware(release), 'bin/grapevine.js')
       await cluster.request('a', 'init')
       await start()
       const [a, b] = await Promise.all([cluster.ready('a'), cluster.ready('b')])

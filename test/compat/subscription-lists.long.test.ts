@@ -4,7 +4,6 @@ import { LabClient } from '../faults/lab-client.ts'
 import { replicasInSync } from '../faults/replicas-in-sync.ts'
 import { NetworkLab } from '../support/network-lab.ts'
 import { releasedSoftware } from './released-software.ts'
-import { readRelease } from './released.ts'
 import { eventually } from '../support/polling.ts'
 
 const [OWNER, HOST] = ['n0', 'n1']
@@ -20,7 +19,7 @@ describe('subscriptions that release 114a1152 stored', function () {
       console.warn(`      ${missing}`)
       this.skip()
     }
-    const software = await releasedSoftware((await readRelease('114a115')).commit)
+    const software = await releasedSoftware('114a115')
     lab = await ClusterLab.start(2, { sessions: { replicationFactor: 2, drainTimeoutMs: 0 } }, { software })
   })
   after(() => lab?.close())

@@ -10,7 +10,6 @@ import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
 import { dumpEtcd } from './etcd-dump.ts'
 import { resume } from './expected-data.ts'
 import { releasedSoftware } from './released-software.ts'
-import { readRelease } from './released.ts'
 
 const NODE_IDS = ['a', 'b']
 
@@ -39,7 +38,7 @@ describe('a cluster of release 0.6.0, which cannot mix with this version', funct
   }
 
   beforeEach(async () => {
-    released = join(await releasedSoftware((await readRelease('f71a6dc')).commit), 'bin/grapevine.js')
+    released = join(await releasedSoftware('f71a6dc'), 'bin/grapevine.js')
     directory = await mkdtemp(join(tmpdir(), 'grapevine-unsupported-'))
     etcd = await startPrivateEtcd()
     await Promise.all(NODE_IDS.map(id => launch(id, released).untilReady()))
