@@ -32,6 +32,8 @@ export interface CoordinatorOptions extends NodeLeaseOptions {
   readonly isReplicated?: boolean | undefined
   /** How long the leader keeps the keys of a node that is down or retired (PROTOCOL 7.5). Defaults to `limits.memberHorizonMs`. */
   readonly memberHorizonMs?: number | undefined
+  /** True if the leader may end abandoned sessions while the store is short of space (PROTOCOL 7.6). */
+  readonly endsAbandonedSessions?: boolean
   readonly cluster: string
   readonly nodeId: NodeId
   /** Id of the data directory this process has locked. An earlier incarnation on it with the same `lockId` is deregistered without waiting. */

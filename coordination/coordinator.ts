@@ -208,6 +208,7 @@ export class Coordinator {
         mayOwnUnknownSessions: id => epoch.awaited.includes(id),
       },
       memberHorizonMs,
+      endsAbandonedSessions: options.endsAbandonedSessions === true,
       failoverGraceMs: leaseTtlMs,
       pausedWithin: presence.pausedWithin,
       willPublisher,

@@ -149,6 +149,8 @@ export const limits = {
   retiredNodesMax: 1024,
   /** Default of `coordination.memberHorizonMs`: seven days. */
   memberHorizonMs: 604_800_000,
+  /** A session that has been offline for longer may end in a shortage (PROTOCOL 7.6): seven days. */
+  abandonedAfterMs: 604_800_000,
   /** Refused shared-subscription publications remembered per peer, so that a resend after a link loss is refused too. */
   refusalsMax: 1024,
   /**

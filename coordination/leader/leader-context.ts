@@ -28,6 +28,8 @@ export interface LeaderContext extends Omit<CoordinationContext, 'nodeId'> {
   readonly isFromBackup: (entry: CoordinationEntry) => boolean
   /** How long departed nodes are remembered, including the members that this node saw disappear (PROTOCOL 7.5). */
   readonly memberHorizonMs: number
+  /** True if `EarlyExpiry` applies. */
+  readonly endsAbandonedSessions: boolean
   /** Time after a death up to which a pending failover extends `LeaderDeaths.graceEndMs`. See also `FAILOVER_GRACE_MS`. */
   readonly failoverGraceMs: number
   /** How long this node was paused during the last `periodMs`, which extends `LeaderDeaths.graceEndMs`. */

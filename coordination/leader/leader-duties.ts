@@ -7,6 +7,7 @@
  */
 import type { LeaderCensus } from '../../core/ports/operator/node-control.ts'
 import type { IncarnationRef } from '../records/keys.ts'
+import { EarlyExpiry } from './early-expiry.ts'
 import { LeaderCompaction } from './leader-compaction.ts'
 import { LeaderDeaths } from './leader-deaths.ts'
 import { LeaderHousekeeping } from './leader-housekeeping.ts'
@@ -33,7 +34,7 @@ export class LeaderDuties {
     this.#deaths = new LeaderDeaths(context)
     const shared = { ...context, deaths: this.#deaths }
     this.#wills = new LeaderWills(shared)
-    this.#sweep = new LeaderSweep(shared)
+    this.#sweep = new LeaderSweep(shared, new EarlyExpiry(context, () => this.#compaction.size))
     this.#housekeeping = new LeaderHousekeeping(shared)
     this.#compaction = new LeaderCompaction(context)
   }

@@ -3,14 +3,15 @@
  *
  * Only one bucket is in memory. Each bucket's next due time is kept, so after the full pass that follows a death, a bucket is
  * reread only for counting or when work may be due. Invariant: the leader never ends a session before its owner's recorded death plus
- * its expiry interval, or plus the member horizon if its node has left permanently. A persistent session is left to a newer live
- * incarnation of its node, which is assumed to have it on disk (if it does not, the record stays); a session with expiry 0 ends with its
- * incarnation.
+ * its expiry interval, or plus the member horizon if its node has left permanently, except through `EarlyExpiry`. A persistent session
+ * is left to a newer live incarnation of its node, which is assumed to have it on disk (if it does not, the record stays); a session with
+ * expiry 0 ends with its incarnation.
  */
 import { NEVER_EXPIRES } from '../../core/limits.ts'
 import type { ClientId } from '../../core/ids.ts'
 import type { CoordinationEntry, CoordinationTransaction } from '../../core/ports/coordination-store.ts'
 import { SESSION_BUCKETS } from '../records/keys.ts'
+import type { EarlyExpiry } from './early-expiry.ts'
 import { ENDED_BY_LEADER, type DeathRecord, type DutyContext } from './leader-deaths.ts'
 import { PAGE_SIZE, type LeaderTerm } from './leader-term.ts'
 import { decodeOwnership, type StoredOwnership } from '../records/session-record.ts'
@@ -52,11 +53,16 @@ const RETRY_MS = 1000
 /** Delay of the full scan after a death if the node's failover is pending at that time. */
 const RECOVERY_MS = 60_000
 
+function recordCountOf(census: Census | undefined): number {
+  return census?.sessionsOfNode.values().reduce((sum, count) => sum + count, 0) ?? 0
+}
+
 export class LeaderSweep {
   readonly stats = { bucketsRead: 0, sessionsEnded: 0 }
   /** The last complete census of this term. */
   census: Census | undefined
   readonly #context: DutyContext
+  readonly #early: EarlyExpiry
   /** Per bucket: the earliest time at which work may be due, by `Timeline.now`. */
   readonly #dueAtMs = new Float64Array(SESSION_BUCKETS)
   /** No bucket is due before this time. */
@@ -72,8 +78,9 @@ export class LeaderSweep {
   #nextCensusAtMs = 0
   #counting = { startedAtMs: 0, sessions: new Map<string, number>(), nodes: new Map<string, number>() }
 
-  constructor(context: DutyContext) {
+  constructor(context: DutyContext, early: EarlyExpiry) {
     this.#context = context
+    this.#early = early
     this.#censusIntervalMs = Math.min(CENSUS_INTERVAL_MS, context.memberHorizonMs)
   }
 
@@ -157,6 +164,7 @@ export class LeaderSweep {
     if (this.#toCount === 0 && clock.now() >= this.#nextCensusAtMs) {
       this.#toCount = SESSION_BUCKETS
       this.#nextCensusAtMs = Infinity
+      this.#early.beginPass(recordCountOf(this.census))
       this.#counting = { startedAtMs: timeline.now(), sessions: new Map(), nodes: new Map() }
     }
     return this.#nextDue() ?? (this.#toCount > 0 ? this.#cursor : undefined)
@@ -191,7 +199,8 @@ export class LeaderSweep {
     if (--this.#toCount > 0) return
     const { clock } = this.#context
     this.census = { startedAtMs, endedAtMs: clock.wallNow(), sessions, sessionsOfNode: nodes }
-    const records = [...nodes.values()].reduce((sum, count) => sum + count, 0)
+    this.#early.endPass()
+    const records = recordCountOf(this.census)
     const dueAtMs = Math.min(this.#nextCensusAtMs, clock.now() + records * CENSUS_INTERVAL_PER_RECORD_MS)
     this.#nextCensusAtMs = Math.max(dueAtMs, clock.now() + this.#censusIntervalMs)
   }
@@ -238,7 +247,7 @@ export class LeaderSweep {
   #expiryOf(bucket: number, found: DeadSession): Omit<CoordinationTransaction, 'failure'> | undefined {
     const { keys, timeline } = this.#context
     const endsAtMs = this.#endsAtMs(found)
-    if (endsAtMs > timeline.now()) {
+    if (endsAtMs > timeline.now() && !this.#endsEarly(found)) {
       this.#wake(bucket, endsAtMs)
       return undefined
     }
@@ -267,6 +276,12 @@ export class LeaderSweep {
     const expiryMs = record.expiry === NEVER_EXPIRES ? Infinity : record.expiry * 1000
     const keptMs = liveness.hasLeftPermanently(record.node) ? Math.min(expiryMs, memberHorizonMs) : expiryMs
     return Math.max(note.sinceMs + keptMs, deaths.postponedUntilMs(note))
+  }
+
+  #endsEarly({ clientId, record, note }: DeadSession): boolean {
+    const { liveness, deaths, timeline } = this.#context
+    if (liveness.liveIncarnation(record.node) !== undefined) return false
+    return deaths.postponedUntilMs(note) <= timeline.now() && this.#early.takes(clientId, note.sinceMs)
   }
 
   #wakeAll(atMs: number): void {

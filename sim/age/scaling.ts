@@ -41,9 +41,14 @@ export function tombstoneSettings(seed: number): RetainedSettings {
       }
 }
 
-/** Jumps to the start of a week. Every timer that is due fires once, and no lease or link times out. No client may be connected. */
-export function skipTo(week: number, { clock, service, mesh }: World): void {
-  clock.skip((week - 1) * WEEK_MS - clock.now())
+/** Jumps to the start of a week, as `skipTime` does. */
+export function skipTo(week: number, world: World): void {
+  skipTime((week - 1) * WEEK_MS - world.clock.now(), world)
+}
+
+/** Jumps ahead. Every timer that is due fires once, and no lease or link times out. No client may be connected. */
+export function skipTime(ms: number, { clock, service, mesh }: World): void {
+  clock.skip(ms)
   for (const { leaseId } of service.state.range('')) service.keepAlive(leaseId)
   mesh.keepAlive()
 }

@@ -95,7 +95,7 @@ export function nodeOptions(
       topicLevelsMax: 128,
       receiveMax: 1024,
       connectionsMax: 1_000_000,
-      expiryIntervalMax: 100 * 86_400,
+      expiryIntervalMax: Infinity,
       queueMessagesMax: 1_000_000,
       queueBytesMax,
       queueDrop: 'newest',

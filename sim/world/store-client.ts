@@ -162,7 +162,7 @@ export class StoreClient implements CoordinationStore {
       return {
         sizeBytes,
         sizeInUseBytes: sizeBytes,
-        quotaBytes: undefined,
+        quotaBytes: this.#context.service.quotaBytes,
         alarm: undefined,
         version: 'simulated',
       }

@@ -214,10 +214,10 @@ export const configSchema = z.strictObject({
   }),
   sessions: section({
     expiryIntervalMax: integer(0, 4_294_967_295)
-      .default(604_800)
+      .optional()
       .meta({ unit: 'seconds' })
       .describe(
-        'maximum time in seconds that an offline session is kept, including MQTT 3.1.1 persistent sessions; the default is seven days, and 4294967295 removes the limit',
+        'maximum time in seconds that an offline session is kept, including MQTT 3.1.1 persistent sessions; 4294967295 is no limit. If unset, a session lasts as long as its client asked, but a shortage may end it after seven days offline. If set, a shortage ends no session',
       ),
     inflightMax: integer(1, 65_535)
       .optional()

@@ -24,7 +24,7 @@ export interface MqttOptions {
   readonly connectionsMax: number
   /** Whether a client is sent the reason code for a temporary condition; see `closesSilently`. */
   readonly onUnavailable: 'close' | 'refuse'
-  /** Longest session expiry interval in seconds. */
+  /** Longest session expiry interval in seconds. With Infinity, a shortage ends abandoned sessions instead (PROTOCOL 7.6). */
   readonly expiryIntervalMax: number
   /** Server Reference sent to MQTT 5 clients while the node drains, and to those that a rebalance disconnects; undefined to send none. */
   readonly serverReference?: string | undefined

@@ -4,6 +4,7 @@ import type { ClientEvents } from '../../core/ports/operator/client-events.ts'
 import type { BasePorts } from '../../core/ports/base-ports.ts'
 import type { AccessPolicy } from '../../core/ports/access-policy.ts'
 import type { Admission } from '../../core/ports/admission.ts'
+import type { CoordinationStoreStatus } from '../../core/ports/coordination-store.ts'
 import type { ClientId } from '../../core/ids.ts'
 import type { Capacity } from '../../core/ports/capacity.ts'
 import type {
@@ -50,6 +51,8 @@ export interface WillStorage {
 export interface NodeServices extends BasePorts {
   readonly timeline: Pick<Timeline, 'now' | 'downtimeMs' | 'stoppedAtWallMs' | 'wallAt' | 'pastAt'>
   readonly room: Capacity
+  /** The latest known size of the coordination store. */
+  readonly storeSize?: { readonly status: CoordinationStoreStatus | undefined }
   readonly admission?: Pick<Admission, 'admitsConnect' | 'paceClose' | 'isBusy'> | undefined
   readonly ownership: SessionOwnership
   readonly journal: SessionJournal

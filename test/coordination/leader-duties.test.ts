@@ -7,6 +7,7 @@ import { LeaderTerm } from '../../coordination/leader/leader-term.ts'
 import { SESSION_BUCKETS } from '../../coordination/records/keys.ts'
 import { StoreRefusal } from '../../coordination/store/store-refusal.ts'
 import { LEASE_TTL_MS, SimLeaders, type SimLeader } from './support/sim-leaders.ts'
+import { suspendForDays } from '../support/system-suspend.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 
 /** Time for the leader to act on a dead node: lease expiry, detection, the grace period and one scan of the session records. */
@@ -309,6 +310,29 @@ describe('LeaderDuties', () => {
       assert.equal(a.duties.stats.sessionsEnded, 2)
       await cluster.clock.advance(10 * MINUTE_MS)
       assert.deepEqual(clientsOf(cluster), ['alive', 'ever'])
+    }).timeout(20_000)
+
+    it('ends some sessions of a node that has been down for seven days while etcd is short of space', async () => {
+      const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
+      for (let i = 0; i < 20; i++) await cluster.own(b, `device-${i}`, { expiry: EXPIRES_NEVER })
+      await cluster.own(a, 'alive', { expiry: EXPIRES_NEVER })
+      await b.killAtOnce()
+      await cluster.clock.advance(NOTICED_MS)
+      const { service } = cluster
+      const pass = async (days: number): Promise<void> => {
+        suspendForDays(cluster.clock, days)
+        await cluster.clock.advance(11 * MINUTE_MS)
+      }
+      service.quotaBytes = service.state.sizeBytes / 0.8
+      await pass(6)
+      assert.equal(clientsOf(cluster).length, 21)
+      service.quotaBytes *= 2
+      await pass(2)
+      assert.equal(clientsOf(cluster).length, 21)
+      service.quotaBytes = service.state.sizeBytes / 0.8
+      await pass(1)
+      assert.deepEqual([clientsOf(cluster).length, clientsOf(cluster).includes('alive')], [18, true])
+      assert.equal(a.duties.stats.sessionsEnded, 3)
     }).timeout(20_000)
 
     it('does not count a session as ended if another node claims it just before the deletion', async () => {

@@ -44,9 +44,10 @@ export interface SessionEnded {
   readonly clientId: ClientId
   /**
    * `connection`: the session ended with its connection. `anew`: this node discarded its state of the session, as when the client starts a
-   * new session on any node, or the session ended or was taken over while this node was down. `deleted`: by an operator.
+   * new session on any node, or the session ended or was taken over while this node was down. `deleted`: by an operator. `shortage` and
+   * `quota`: the session was abandoned, and made room on its node or in etcd, or in its tenant's quota (PROTOCOL 7.6).
    */
-  readonly why: 'connection' | 'expired' | 'anew' | 'deleted'
+  readonly why: 'connection' | 'expired' | 'anew' | 'deleted' | 'shortage' | 'quota'
 }
 
 /**

@@ -69,6 +69,8 @@ function viewOf(
         expired: 'the session expired',
         deleted: 'an operator deleted the session',
         anew: 'the client started a new session',
+        shortage: 'offline for over seven days, and ended early in a shortage of memory, disk or etcd space',
+        quota: 'offline for over seven days, and ended early for a new session of a tenant at its quota',
       }
       return { ...NO_CONNECTION, event: event.kind, detail: why[event.why] }
     }

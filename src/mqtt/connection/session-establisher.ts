@@ -23,12 +23,14 @@ import type { Wills } from '../wills/wills.ts'
 import type { Session } from '../session/session.ts'
 import { SessionRights } from '../session/session-rights.ts'
 import { AutoSubscriptions, sendPendingRetained } from '../subscribing/auto-subscribe.ts'
+import type { AbandonedSessions } from '../session/abandoned/abandoned-sessions.ts'
 import type { SessionComponents } from '../session/session-components.ts'
 
 /** How often a CONNECT checks whether the previous connection's `PublishGate` still delays it. */
 const TAKEOVER_POLL_MS = 10
 
 interface EstablisherComponents extends SessionComponents {
+  readonly abandoned: Pick<AbandonedSessions, 'endOneOf'>
   readonly arrivals: Pick<SessionArrivals, 'isStaged' | 'activate'>
 }
 
@@ -188,8 +190,14 @@ export class SessionEstablisher {
     for (const request of deferred) this.#retry(request)
   }
 
-  #isTenantFull(tenant: string | undefined): boolean {
-    if (tenant === undefined) return false
+  /** Returns false if the tenant has no room for a new session, even in place of an abandoned one. */
+  #makeRoomIn(tenant: string | undefined): boolean {
+    if (tenant === undefined) return true
+    if (this.#isTenantFull(tenant)) this.#components.abandoned.endOneOf(tenant)
+    return !this.#isTenantFull(tenant)
+  }
+
+  #isTenantFull(tenant: string): boolean {
     const quotas = this.#services.access.policy.rules?.tenants?.active.get(tenant)
     return this.#held.sessionsOf(tenant) >= (quotas?.sessionsMax ?? Infinity)
   }
@@ -334,7 +342,7 @@ export class SessionEstablisher {
     if (decision === 'publish-will') return this.#publishPreviousWill(request, token, isResumable)
     if (held !== undefined) this.#held.replaceClient(held)
     // Checked after the claim, which brings an existing session here.
-    else if (this.#isTenantFull(connection.tenant)) refuseConnect(request, 'tenant-full')
+    else if (!this.#makeRoomIn(connection.tenant)) refuseConnect(request, 'tenant-full')
     if (connection.state === 'closed')
       return this.#finishClaimWithoutClient(clientId, token, decision === 'resume')
     if (held !== undefined && decision === 'resume') return this.#attach(request, held, token, true)

@@ -51,6 +51,11 @@ export class DeferredVerification {
     this.#stepSize = services.options.verificationStep ?? SESSIONS_PER_STEP
   }
 
+  /** True once no session is cold or awaits its verification. */
+  get isComplete(): boolean {
+    return this.#deferred.length === 0
+  }
+
   /** True if the verification of the next restored session can wait, provided that it has nothing but subscriptions. */
   mayDefer(record: SessionRecord): boolean {
     return this.#held.size >= this.#stepSize && this.#staysUnreported(record)

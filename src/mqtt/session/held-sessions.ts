@@ -22,7 +22,7 @@ import { PayloadExpiry } from './payload-expiry.ts'
 import { SessionExpiry } from './session-expiry.ts'
 import type { Wills } from '../wills/wills.ts'
 import { evictOldest } from '../../../core/collections/evict-oldest.ts'
-import { limits, NEVER_EXPIRES } from '../../../core/limits.ts'
+import { limits } from '../../../core/limits.ts'
 import { TenantCounter } from '../../../core/directory/tenant-counter.ts'
 
 /** How long after a session's expiry `endIfOverdue` ends it. `endExpired` normally ends it within a second. */
@@ -50,7 +50,7 @@ export class HeldSessions implements SessionHolder {
   readonly unsettled = new Set<Session>()
   /** Other nodes' requests that await confirmation. `hasConnected`: a client has connected here meanwhile. */
   readonly #unconfirmedRequests = new Map<ClientId, { readonly sinceMs: number; hasConnected: boolean }>()
-  /** Restored sessions whose stored record still says "connected". Until that is overwritten, every restart would restart their expiry. */
+  /** Restored sessions whose stored record still says "connected". Until that is overwritten, every restart would reset their time offline. */
   readonly #unsavedDisconnects: Session[] = []
   /** False until the node has joined and synchronized with its peers. Until then CONNECTs wait, and so do its sessions' wills. */
   isServing = false
@@ -202,8 +202,7 @@ export class HeldSessions implements SessionHolder {
   /** Call for a session from the journal. If its client was connected when the previous incarnation ended, it counts as offline since `sinceMs`. */
   restored(session: Session, sinceMs = this.#services.timeline.now()): void {
     // `PresenceEvents` saves the record itself, after it has reported the crash.
-    const mustSave =
-      session.expiryIntervalSeconds !== NEVER_EXPIRES && this.#services.options.presenceEvents !== true
+    const mustSave = session.isClient && this.#services.options.presenceEvents !== true
     if (session.disconnectedAtMs === undefined && mustSave) this.#unsavedDisconnects.push(session)
     session.disconnectedAtMs ??= sinceMs
     this.wentOffline(session)

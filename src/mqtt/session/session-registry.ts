@@ -25,6 +25,7 @@ import { ArrivalWaits } from '../migration/arrival-waits.ts'
 import { SessionArrivals } from '../migration/session-arrivals.ts'
 import { SessionDepartures } from '../migration/session-departures.ts'
 import { SessionTails } from '../migration/session-tails.ts'
+import { AbandonedSessions } from './abandoned/abandoned-sessions.ts'
 import { CommitWaiters } from './commit-waiters.ts'
 import { DeferredVerification } from './deferred-verification.ts'
 import { HeldSessions } from './held-sessions.ts'
@@ -39,6 +40,7 @@ const SWEEP_INTERVAL_MS = 1000
 
 export class SessionRegistry implements SessionPorts, SessionsForConnections {
   readonly held: HeldSessions
+  readonly abandoned: AbandonedSessions
   /** Orphaned shared-subscription messages of ended sessions. */
   readonly orphans: OrphanedMessages
   readonly arrivals: SessionArrivals
@@ -84,7 +86,10 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     const components = { claims, pending, commits, wills, orphans, held, verification, waits }
     const arrivals = (this.arrivals = new SessionArrivals(services, components))
     this.departures = new SessionDepartures(services, { ...components, arrivals })
-    this.establisher = new SessionEstablisher(services, { ...components, arrivals })
+    const mayEndEarly = (): boolean =>
+      held.mayExpire && verification.isComplete && !this.departures.isVerifying && !this.isDraining
+    const abandoned = (this.abandoned = new AbandonedSessions(shared, held, mayEndEarly))
+    this.establisher = new SessionEstablisher(services, { ...components, arrivals, abandoned })
     this.tails = new SessionTails(services, { ...components, arrivals, establisher: this.establisher })
     this.#watch = new ConnectionWatch(shared, this.#connections, SWEEP_INTERVAL_MS)
     this.#reauthorization = new Reauthorization(shared, {
@@ -362,6 +367,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     if (!this.held.mayExpire) return
     this.orphans.wake()
     this.held.endExpired()
+    this.abandoned.check()
     this.#reauthorization.sweep()
   }
 }

@@ -32,6 +32,7 @@ export function assembleCluster(
       lockId: options.lockId,
       isRenamed: options.isRenamed,
       initialMode: options.routing.mode,
+      endsAbandonedSessions: options.mqtt.expiryIntervalMax === Infinity,
     },
   )
   coordinator.mode.onRecord((record, before) => eventLog.modeChanged(record, before))

@@ -69,6 +69,7 @@ export function assembleMqtt(
       links,
       interest: links.tap(interest),
       admission: ports.admission,
+      storeSize: ports.storeSize,
       retainedJournal: ports.retainedJournal,
       retainedPayloads: placement,
       access: ports.access,

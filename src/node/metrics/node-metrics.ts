@@ -3,6 +3,7 @@ import { PROPAGATION_BOUNDS } from '../../../gossip/interest-stats.ts'
 import { endCauses } from '../../../core/logging/connection-end-log.ts'
 import { limits } from '../../../core/limits.ts'
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
+import { earlyEndCauses } from '../../mqtt/session/abandoned/abandoned-sessions.ts'
 import type { CoreParts } from '../assembly/mqtt-parts.ts'
 import { claimMetrics } from './claim-metrics.ts'
 import { forwardQueueMetrics } from './forward-queue-metrics.ts'
@@ -73,6 +74,14 @@ export function nodeMetrics(broker: CoreParts, unlinkedCount: () => number): Met
       ],
       sessionsExpired: ['mqtt_sessions_expired', 'Sessions ended by their expiry interval.'],
     }),
+    ...earlyEndCauses.map(cause =>
+      counter(
+        'mqtt_sessions_ended_early',
+        'Sessions that were ended after over seven days offline, because this node, etcd or their tenant ran out of room.',
+        () => sessions.abandoned.ended[cause],
+        { cause },
+      ),
+    ),
     gauge(
       'mqtt_ended_sessions_messages',
       'Orphaned shared-subscription messages of ended sessions that have not reached another group member yet.',

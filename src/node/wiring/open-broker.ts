@@ -185,6 +185,7 @@ function brokerOptions(config: NodeConfig): BrokerOptions {
       anonymous: config.auth.anonymous,
       refuseUnreadable: config.auth.refuseUnreadable,
       ...sessions,
+      expiryIntervalMax: sessions.expiryIntervalMax ?? Infinity,
       queueMessagesMax: config.queues.sessionMessagesMax ?? Infinity,
       queueBytesMax: config.queues.sessionBytesMax,
       queueDrop: config.queues.sessionDrop,

@@ -65,6 +65,7 @@ export class SimLeader {
         mayOwnUnknownSessions: () => false,
       },
       memberHorizonMs: limits.memberHorizonMs,
+      endsAbandonedSessions: true,
       failoverGraceMs: 0,
       pausedWithin: () => 0,
       willPublisher: () => will => this.#publish(will),
