@@ -21,12 +21,14 @@ export interface ByteStream {
   write(bytes: Uint8Array): boolean
   /** Bytes written but not yet handed to the OS or the in-memory peer. At 0, the caller may reuse the arrays passed to `write`. */
   readonly pendingBytes: number
+  /** Input that the stream holds and has not passed to `onData`, such as an incomplete WebSocket message. */
+  readonly bufferedInputBytes?: number
   /** `pause` stops the calls of `onData` until `resume`. */
   pause(): void
   resume(): void
   /** Flushes pending writes, then closes. */
   end(): void
-  /** Closes immediately. */
+  /** Closes immediately, and discards pending writes. */
   destroy(): void
   /** Call once, before the first event. */
   listen(listener: ByteStreamListener): void
@@ -50,6 +52,8 @@ export interface ByteStreamListener {
   onData(chunk: Uint8Array): void
   /** Checked after `onData`: true if the listener keeps no reference to the chunk, so its memory can be freed. */
   readonly hasCopied?: boolean
+  /** Called after a read that has left `bufferedInputBytes` above 0. */
+  onInputBuffered?(): void
   onDrain(): void
   /** The peer has half-closed (TCP and TLS only). The listener must call `end`; if this method is absent, the stream ends itself. */
   onEnd?(): void

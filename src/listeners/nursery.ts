@@ -1,8 +1,8 @@
 import { freemem, totalmem } from 'node:os'
 import { constants, PerformanceObserver } from 'node:perf_hooks'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import { gauge } from '../../core/metric-builders.ts'
+import { newCollector } from '../system/release-memory.ts'
 import { HeapGrowth, type Heap } from './heap-growth.ts'
 
 const GROWTH_CHECK_INTERVAL_MS = 5000
@@ -49,11 +49,7 @@ export const v8Heap: Heap = {
 /** Exposes `gc` and allows `nursery` to set V8 flags. Both affect the whole process, so an embedded node never calls this. */
 export function allowHeapTuning(): void {
   isTuningAllowed = true
-  // `gc` exists only in contexts that are created after the flag is set.
-  setFlagsFromString('--expose-gc')
-  globalThis.gc ??= runInNewContext('gc') as NodeJS.GCFunction
-  // V8 rejects cached code that was compiled under other flags, and processes differ in which modules they have loaded by now.
-  setFlagsFromString('--no-expose-gc')
+  globalThis.gc ??= newCollector()
 }
 
 /** Returns the young generation. Tuning begins at the first call, and modules that are loaded later may miss the compile cache. */

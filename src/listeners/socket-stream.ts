@@ -116,7 +116,9 @@ export class SocketStream implements ByteStream {
   }
 
   destroy(): void {
-    this.#socket.destroy()
+    // After an ordinary close, the kernel would keep megabytes for a peer that does not read.
+    if (this.#fd >= 0 && this.pendingBytes > 0 && !this.#socket.destroyed) this.#socket.resetAndDestroy()
+    else this.#socket.destroy()
   }
 }
 

@@ -16,6 +16,9 @@ const ORDERLY: ReadonlySet<number> = new Set([NORMAL_CLOSURE, 1001, 1005, 1006])
 
 const BINARY = { binary: true, compress: false } as const
 
+/** Approximate heap cost of a buffered chunk or frame, however short it is. */
+const CHUNK_OVERHEAD_BYTES = 256
+
 const STREAM = Symbol('stream')
 
 interface ClientSocket extends Socket {
@@ -24,6 +27,15 @@ interface ClientSocket extends Socket {
 
 interface ClientWebSocket extends WebSocket {
   [STREAM]?: WebSocketStream
+  /** The library's parser. It has no public way to tell the size of an incomplete message. */
+  readonly _receiver?: {
+    /** The received part of the current frame. */
+    readonly _bufferedBytes: number
+    readonly _buffers: readonly unknown[]
+    /** The earlier frames of the current message. */
+    readonly _messageLength: number
+    readonly _fragments: readonly unknown[]
+  } | null
 }
 
 /**
@@ -34,7 +46,7 @@ interface ClientWebSocket extends WebSocket {
  * here, and the close event waits behind them.
  */
 export class WebSocketStream implements ByteStream {
-  readonly #webSocket: WebSocket
+  readonly #webSocket: ClientWebSocket
   readonly #socket: Socket
   #listener: ByteStreamListener | undefined
   #error: string | undefined
@@ -54,7 +66,7 @@ export class WebSocketStream implements ByteStream {
     keepFinalInput(socket)
     remoteOf(socket) // caches the address for logging after the connection is lost
     webSocket.on('message', onMessage).on('error', onError).on('close', onClose)
-    socket.on('drain', onDrain).on('error', onSocketError).on('end', onEnd)
+    socket.on('data', onData).on('drain', onDrain).on('error', onSocketError).on('end', onEnd)
   }
 
   get remote(): string {
@@ -72,6 +84,14 @@ export class WebSocketStream implements ByteStream {
   /** Includes the bytes queued in the `ws` library: it does not copy them, and callers reuse their buffers once this is 0. */
   get pendingBytes(): number {
     return this.#webSocket.bufferedAmount
+  }
+
+  get bufferedInputBytes(): number {
+    const parser = this.#webSocket._receiver
+    if (parser === undefined || parser === null) return 0
+    const byteCount = parser._bufferedBytes + parser._messageLength
+    if (byteCount === 0) return 0
+    return byteCount + (parser._buffers.length + parser._fragments.length) * CHUNK_OVERHEAD_BYTES
   }
 
   listen(listener: ByteStreamListener): void {
@@ -113,6 +133,11 @@ export class WebSocketStream implements ByteStream {
     if (this.#isEnding || bytes.length === 0) return
     if (this.#isPaused || this.#held !== undefined) (this.#held ??= []).push(bytes)
     else this.#listener?.onData(bytes)
+  }
+
+  /** Called after the library has parsed a chunk. */
+  parsed(): void {
+    if (this.bufferedInputBytes > 0) this.#listener?.onInputBuffered?.()
   }
 
   receivedText(): void {
@@ -190,6 +215,10 @@ function onError(this: ClientWebSocket, error: Error): void {
 
 function onClose(this: ClientWebSocket, code: number): void {
   this[STREAM]?.closed(code)
+}
+
+function onData(this: ClientSocket): void {
+  this[STREAM]?.parsed()
 }
 
 function onDrain(this: ClientSocket): void {

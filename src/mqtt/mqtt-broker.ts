@@ -3,6 +3,7 @@ import { ConnectionEndLog } from '../../core/logging/connection-end-log.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { AccessPolicy } from '../../core/ports/access-policy.ts'
+import type { MemoryHolder } from '../../core/ports/memory.ts'
 import type { RetainedIndex, RetainedJournal, RetainedPayloads } from '../../core/ports/retained.ts'
 import type { StoredSession } from '../../core/ports/storage/session-journal.ts'
 import type { MessageId } from '../../core/publication.ts'
@@ -101,8 +102,10 @@ export class MqttBroker {
         publications: this.publications,
         saveSession: clientId => this.sessions.held.get(clientId)?.saveRecord(),
       })
+    const lingering = new Set<MemoryHolder>()
     this.sessions = new SessionRegistry({
       ...shared,
+      lingering,
       ingress,
       publications: this.publications,
       presence: this.presence,
@@ -128,6 +131,8 @@ export class MqttBroker {
         { event: 'client.subscription-limit' },
       ),
     })
+    ports.room.watchMemory?.(this.sessions.connections)
+    ports.room.watchMemory?.(lingering)
     const late = { index: ports.index, clock: ports.clock, retained: this.retained, repeats: this.repeats }
     this.retained.unroutedListeners.add(entry => {
       if (this.retained.sharing?.storedUnrouted(entry) !== true) deliverLate(late, entry)

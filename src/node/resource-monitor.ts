@@ -6,7 +6,8 @@ import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type { Resources, Capacity } from '../../core/ports/capacity.ts'
-import { gauge } from '../../core/metric-builders.ts'
+import type { MemoryHolder } from '../../core/ports/memory.ts'
+import { counter, gauge } from '../../core/metric-builders.ts'
 import { DiskMonitor } from './disk-monitor.ts'
 import { MemoryMonitor } from './memory/memory-monitor.ts'
 
@@ -45,6 +46,7 @@ export class ResourceMonitor implements Capacity {
   }
 
   get isCritical(): boolean {
+    this.#memory.noteUse() // read for each forward
     return this.#memory.isCritical || this.#disk.isCritical
   }
 
@@ -66,6 +68,10 @@ export class ResourceMonitor implements Capacity {
 
   noteStored(): void {
     this.#memory.noteUse()
+  }
+
+  watchMemory(holders: Iterable<MemoryHolder>): void {
+    this.#memory.shedder.watch(holders)
   }
 
   get isExhausted(): boolean {
@@ -90,14 +96,20 @@ export class ResourceMonitor implements Capacity {
     const full = (what: string, read: () => boolean): Metric =>
       gauge(
         'storage_full',
-        '1 while this node stores no new data because its heap or data disk is nearly full; /ready gives the remedy.',
+        '1 while this node stores no new data because its heap, memory or data disk is nearly full; /ready gives the remedy.',
         () => Number(read()),
         { what },
       )
     return [
       full('heap', () => this.#memory.isHeapFull),
+      full('memory', () => this.#memory.system.isFull),
       full('disk', () => this.#disk.isFull),
       gauge('storage_free_bytes', 'Free bytes on the data disk.', () => this.#disk.freeBytes ?? 0),
+      counter(
+        'connections_shed',
+        'Connections that were closed in a shortage of memory, because they held the most unsent or incomplete data.',
+        () => this.#memory.shedder.shedCount,
+      ),
     ]
   }
 

@@ -1,8 +1,11 @@
 import { statfs } from 'node:fs/promises'
 import { getHeapStatistics } from 'node:v8'
 import type { Resources } from '../../core/ports/capacity.ts'
+import type { HeapUsage, MemoryUsage } from '../../core/ports/memory.ts'
+import { cgroupMemory } from './cgroup-memory.ts'
+import { releaseMemory } from './release-memory.ts'
 
-/** Measures this process's heap and the file system that holds a directory. */
+/** Measures this process's memory and the file system that holds a directory. */
 export class SystemResources implements Resources {
   readonly #directory: string
   readonly #heapShare: number
@@ -13,9 +16,21 @@ export class SystemResources implements Resources {
     this.#directory = directory
   }
 
-  heap(): { readonly usedBytes: number; readonly limitBytes: number } {
-    const { used_heap_size: usedBytes, heap_size_limit: limitBytes } = getHeapStatistics()
-    return { usedBytes, limitBytes: limitBytes * this.#heapShare }
+  heap(): HeapUsage {
+    const statistics = getHeapStatistics()
+    return {
+      usedBytes: statistics.used_heap_size,
+      limitBytes: statistics.heap_size_limit * this.#heapShare,
+      externalBytes: statistics.external_memory,
+    }
+  }
+
+  systemMemory(): MemoryUsage | undefined {
+    return cgroupMemory()
+  }
+
+  releaseMemory(): void {
+    releaseMemory()
   }
 
   collectGarbage(): void {

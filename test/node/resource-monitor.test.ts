@@ -21,7 +21,9 @@ describe('ResourceMonitor', () => {
     ;[heapMib, garbageMib, freeMib, collections, logged] = [100, 0, 1000, 0, []]
     clock = new VirtualClock()
     const resources = {
-      heap: () => ({ usedBytes: heapMib * MIB, limitBytes: LIMIT_MIB * MIB }),
+      heap: () => ({ usedBytes: heapMib * MIB, limitBytes: LIMIT_MIB * MIB, externalBytes: 0 }),
+      systemMemory: () => undefined,
+      releaseMemory: () => assert.fail('only the system’s memory needs a release'),
       collectGarbage: () => {
         collections++
         heapMib -= garbageMib

@@ -12,6 +12,7 @@ import { limits } from '../../../core/limits.ts'
 import type { Grant } from '../../../core/ports/access-policy.ts'
 import { OVERLOAD_WAIT_MS } from '../../../core/ports/admission.ts'
 import type { ByteStream, ByteStreamListener } from '../../../core/ports/byte-stream.ts'
+import type { MemoryHolder } from '../../../core/ports/memory.ts'
 import type { HookVerdict } from '../../../core/ports/publish-hook.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { LinkReceiver } from '../bridges/link-receiver.ts'
@@ -52,12 +53,6 @@ interface InputEnd {
 const HALF_CLOSE_TIMEOUT_MS = 3000
 /** A long backlog is processed in portions, so that other clients are served and a peer's backpressure can arrive in between. */
 const BACKLOG_BYTES_PER_TURN = 512 * 1024
-/** Reason codes of a node that is stopping, draining or rebalancing. */
-const SHUTDOWN_REASONS: readonly number[] = [
-  reason.serverShuttingDown,
-  reason.useAnotherServer,
-  reason.serverMoved,
-]
 
 export interface ClientServices extends ConnectionServices {
   readonly sessions: ConnectionServices['sessions'] & {
@@ -67,7 +62,7 @@ export interface ClientServices extends ConnectionServices {
 
 export class ClientConnection
   extends ConnectionOutput<ClientServices>
-  implements ByteStreamListener, PacketSink, PacketOutput, PublishOrigin
+  implements ByteStreamListener, MemoryHolder, PacketSink, PacketOutput, PublishOrigin
 {
   /** The name of the `mqtt.listeners` entry that accepted the connection; undefined for standard listeners and in-process clients. */
   readonly listener: string | undefined
@@ -149,11 +144,6 @@ export class ClientConnection
     return this.detachedInput?.late
   }
 
-  /** True if this is the session's current connection. */
-  get isAttached(): boolean {
-    return this.session !== undefined && this.session.client === this.sender
-  }
-
   get isAbandoned(): boolean {
     return this.state === 'closed' && this.detachedInput === undefined
   }
@@ -168,6 +158,10 @@ export class ClientConnection
 
   get hasBufferedPublish(): boolean {
     return this.#framer !== undefined && containsPublish(this.#framer.incomplete, 0)
+  }
+
+  protected get inputBytes(): number {
+    return (this.#framer?.allocatedBytes ?? 0) + (this.backlog?.byteCount ?? 0)
   }
 
   onData(chunk: Uint8Array): void {
@@ -191,10 +185,15 @@ export class ClientConnection
       this.hasCopied = false
       this.backlog.push(chunk)
     }
+    if (this.#framer !== undefined || this.backlog !== undefined) this.onInputBuffered()
     if (this.isReading) return
     // A CONNECT stops waiting for admission once a PUBLISH follows it.
     if (this.state === 'new' && this.hasBufferedPublish) this.continueReading()
     else this.#readAhead()
+  }
+
+  onInputBuffered(): void {
+    this.services.room.noteStored?.()
   }
 
   onPacket(bytes: Uint8Array, start: number, bodyStart: number, end: number): SinkAction {
@@ -215,7 +214,8 @@ export class ClientConnection
   }
 
   onClose(error: string | undefined): void {
-    if (this.state !== 'closed') this.#paceEndOfInput(error, false)
+    if (this.state === 'closed') this.services.lingering.delete(this)
+    else this.#paceEndOfInput(error, false)
   }
 
   /** Applies the negotiated terms. Called after CONNACK has been queued. */
@@ -280,7 +280,7 @@ export class ClientConnection
    * see `closesSilently`.
    */
   disconnect(reasonCode: number, detail: string, options: DisconnectOptions = {}): void {
-    if (SHUTDOWN_REASONS.includes(reasonCode)) this.#flushBacklog(true)
+    if (endCauseOf(reasonCode) === 'leaving') this.#flushBacklog(true)
     if (this.state === 'closed') return
     const { withWill = true, serverReference, inLog = detail } = options
     reportEnd(this, endCauseOf(reasonCode), inLog)
@@ -307,6 +307,13 @@ export class ClientConnection
 
   closeWithoutWill(detail: string): void {
     this.disconnect(reason.serverBusy, detail, { withWill: false })
+  }
+
+  shed(detail: string): void {
+    this.disconnect(reason.quotaExceeded, detail)
+    this.stream.destroy()
+    this.#framer = undefined
+    this.services.lingering.delete(this)
   }
 
   /** Closes the connection after the client has sent DISCONNECT. */
@@ -355,6 +362,7 @@ export class ClientConnection
   #close(detail: string, withWill: boolean): void {
     this.sendFinalOutput()
     this.state = 'closed' // set first, because the stream may call back synchronously
+    if (this.pendingBytes > 0 && this.#inputEnd?.isWritable !== false) this.services.lingering.add(this)
     this.stream.end()
     this.services.connectMemory.release(this)
     this.throttle?.stop()

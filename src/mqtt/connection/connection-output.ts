@@ -6,8 +6,10 @@
  * sent after the connection has closed.
  */
 import type { ByteStream } from '../../../core/ports/byte-stream.ts'
+import type { HeldMemory } from '../../../core/ports/memory.ts'
 import { AcknowledgementQueue, type AcknowledgementSlot } from './acknowledgement-queue.ts'
 import type { ConnectionServices } from './connection-services.ts'
+import { heldMemoryOf, NO_MEMORY } from './held-memory.ts'
 import { OUTPUT_CHUNK_BYTES, OutputBuffer } from './output-buffer.ts'
 import type { Flushable } from './output-scheduler.ts'
 import type { PublishSender } from './publish-sender.ts'
@@ -21,7 +23,7 @@ import type { ConnectionState, Responder } from './connection-roles.ts'
 
 type OutputServices = Pick<
   ConnectionServices,
-  'clock' | 'journal' | 'options' | 'ownership' | 'pool' | 'retained' | 'scheduler' | 'stats'
+  'clock' | 'journal' | 'options' | 'ownership' | 'pool' | 'retained' | 'room' | 'scheduler' | 'stats'
 >
 
 export abstract class ConnectionOutput<Services extends OutputServices> implements Flushable, Responder {
@@ -48,6 +50,8 @@ export abstract class ConnectionOutput<Services extends OutputServices> implemen
     this.services = services
   }
 
+  /** Memory of the input that has been read and not processed. */
+  protected abstract get inputBytes(): number
   abstract continueReading(): void
   abstract disconnect(reasonCode: number, detail: string): void
   abstract fail(fault: PacketFault): void
@@ -74,7 +78,28 @@ export abstract class ConnectionOutput<Services extends OutputServices> implemen
     return this.stream.pendingBytes
   }
 
+  /** True if this is the session's current connection. */
+  get isAttached(): boolean {
+    return this.session !== undefined && this.session.client === this.sender
+  }
+
+  /** In-process clients count as holding nothing, because they must not be shed. */
+  get heldMemory(): HeldMemory {
+    const { isInProcess, pendingBytes, bufferedInputBytes = 0 } = this.stream
+    if (isInProcess === true) return NO_MEMORY
+    const output = this.#output?.backlog?.memoryOf(pendingBytes) ?? {
+      heapBytes: 0,
+      bufferBytes: pendingBytes,
+    }
+    return heldMemoryOf(
+      output,
+      this.inputBytes + bufferedInputBytes,
+      this.isAttached ? this.session : undefined,
+    )
+  }
+
   onDrain(): void {
+    if (this.pendingBytes === 0) this.#output?.reclaim()
     this.sender?.drained()
     this.continueSending()
   }
@@ -238,6 +263,7 @@ export abstract class ConnectionOutput<Services extends OutputServices> implemen
     stats.bytesSent += output.length
     output.flushTo(this.stream, sharesRun)
     if (!output.isLending) this.#output = undefined
+    else if (output.backlog !== undefined) this.services.room.noteStored?.()
   }
 
   /** Writes the acknowledgements that are ready, in order, unless the node is suspended. */

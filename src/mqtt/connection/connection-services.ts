@@ -1,4 +1,5 @@
 import type { ClientId } from '../../../core/ids.ts'
+import type { MemoryHolder } from '../../../core/ports/memory.ts'
 import type { InboundLinks } from '../bridges/inbound-links.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { PresenceEvents } from '../presence-events.ts'
@@ -17,6 +18,8 @@ export interface ConnectionServices extends MqttServices {
   readonly ingress: PublishIngress
   readonly publications: OwnPublications
   readonly connectLimits: ConnectLimits
+  /** Closed connections whose stream is still sending their output. */
+  readonly lingering: Set<MemoryHolder>
   readonly retained: RetainedMessages
   readonly refused: RefusedRequests
   /** Absent if the MQTT layer is assembled without support for durable queues. */

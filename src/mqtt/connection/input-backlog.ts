@@ -55,6 +55,10 @@ export class InputBacklog {
     this.#onPing = onPing
   }
 
+  get byteCount(): number {
+    return this.#bytes
+  }
+
   get isEmpty(): boolean {
     return this.#bytes === 0
   }

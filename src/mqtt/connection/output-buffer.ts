@@ -1,5 +1,6 @@
 import type { ByteStream } from '../../../core/ports/byte-stream.ts'
 import type { BufferPool } from './buffer-pool.ts'
+import { WriteBacklog } from './write-backlog.ts'
 
 /** Output that reaches this size is flushed before the end of the tick, unless it is `guarded` and the node may not acknowledge. */
 export const OUTPUT_CHUNK_BYTES = 64 * 1024
@@ -8,6 +9,9 @@ export const OUTPUT_CHUNK_BYTES = 64 * 1024
 const DIRECT_PART = 4
 /** A range of another buffer that is shorter than this is copied if it follows other output, which is cheaper than a separate write. */
 export const DIRECT_BYTES_MIN = 16 * 1024
+
+/** Further buffers that a stream is using do not return to the pool. The stream of a client that is always behind would keep them all. */
+const IN_USE_MAX = 32
 
 /** True if a run of this length may be copied because it is too short, in itself or for its source. */
 export function mayCopyRun(source: Uint8Array, byteCount: number): boolean {
@@ -23,6 +27,8 @@ export function mayCopyRun(source: Uint8Array, byteCount: number): boolean {
  */
 export class OutputBuffer {
   guarded = false
+  /** Set from a write that found the stream still busy, until the stream is empty. */
+  backlog: WriteBacklog | undefined
   #buffer: Buffer | undefined
   #bufferLength = 0
   #runSource: Uint8Array | undefined
@@ -40,9 +46,9 @@ export class OutputBuffer {
     return this.#bufferLength + this.#runEnd - this.#runStart
   }
 
-  /** True if the stream may still be using pooled buffers from an earlier flush. */
+  /** True if the stream may still be using buffers from an earlier flush. */
   get isLending(): boolean {
-    return this.#inUse !== undefined
+    return this.#inUse !== undefined || this.backlog !== undefined
   }
 
   append(bytes: Uint8Array): void {
@@ -87,10 +93,8 @@ export class OutputBuffer {
 
   /** With `sharesRun`, a run gets a write of its own even if it is short. */
   flushTo(stream: ByteStream, sharesRun = false): void {
-    if (this.#inUse !== undefined && stream.pendingBytes === 0) {
-      for (const buffer of this.#inUse) this.#pool.release(buffer)
-      this.#inUse = undefined
-    }
+    if (stream.pendingBytes === 0) this.reclaim()
+    else this.backlog ??= new WriteBacklog()
     const run = this.#runSource
     let direct: Uint8Array | undefined
     if (run !== undefined) {
@@ -102,17 +106,29 @@ export class OutputBuffer {
     }
     const buffer = this.#buffer
     if (buffer !== undefined) {
-      stream.write(buffer.subarray(0, this.#bufferLength))
+      this.#write(stream, buffer.subarray(0, this.#bufferLength))
       if (stream.pendingBytes === 0 || stream.isInProcess === true) this.#pool.release(buffer)
-      else (this.#inUse ??= []).push(buffer)
+      else if ((this.#inUse ??= []).length < IN_USE_MAX) this.#inUse.push(buffer)
     }
-    if (direct !== undefined) stream.write(direct)
+    if (direct !== undefined) this.#write(stream, direct)
     this.#forget()
+  }
+
+  /** Call only while the stream has no pending bytes. */
+  reclaim(): void {
+    if (this.#inUse !== undefined) for (const buffer of this.#inUse) this.#pool.release(buffer)
+    this.#inUse = undefined
+    this.backlog = undefined
   }
 
   discard(): void {
     if (this.#buffer !== undefined) this.#pool.release(this.#buffer)
     this.#forget()
+  }
+
+  #write(stream: ByteStream, bytes: Uint8Array): void {
+    this.backlog?.add(bytes)
+    stream.write(bytes)
   }
 
   #copyRun(): void {

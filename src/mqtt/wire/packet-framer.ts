@@ -66,6 +66,11 @@ export class PacketFramer {
     return this.#kept?.subarray(0, this.#keptBytes) ?? NOTHING
   }
 
+  /** The size of the buffer behind `incomplete`. */
+  get allocatedBytes(): number {
+    return this.#kept?.length ?? 0
+  }
+
   /** Processes a chunk and takes ownership of it. After a fault the stream is unrecoverable. */
   feed(chunk: Uint8Array, sink: PacketSink): PacketFault | undefined {
     this.#isShared = false

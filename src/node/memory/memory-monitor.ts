@@ -1,23 +1,23 @@
 /**
- * Grades a shortage of memory (PROTOCOL 1.7). `ResourceMonitor` calls it periodically. It also checks during intake, because thousands of
- * messages can arrive before a timer fires.
+ * The memory guard. It grades a shortage by the heap or the system's memory, whichever is scarcer (PROTOCOL 1.7), and tells `ClientShedder`
+ * when to look. `ResourceMonitor` calls it periodically. It also checks during intake, because thousands of messages can arrive before a
+ * timer fires.
  *
  * Heap usage includes garbage, but garbage alone rarely makes the heap full: V8 aims to collect no later than halfway between the live size
  * at the last collection and the limit, which is below `FULL` unless about two thirds of the limit were live.
  */
-import type { Resources } from '../../../core/ports/capacity.ts'
-import type { Clock } from '../../../core/ports/clock.ts'
+import type { ClockAndLogger } from '../../../core/ports/base-ports.ts'
+import type { HeapUsage, MemoryResources } from '../../../core/ports/memory.ts'
 import { mibText } from '../mib-text.ts'
+import { ClientShedder } from './client-shedder.ts'
+import { CRITICAL, DEPLETED, EXHAUSTED, FULL, NO_HEADROOM, usableHeapBytes } from './levels.ts'
+import { SystemMemory } from './system-memory.ts'
 
 /** Maximum calls of `noteUse` between checks. If each admits a 64 KiB topic, the heap grows by only a few MB. */
 export const QUERIES_PER_CHECK = 64
-/** The heap is full at this fraction of its limit, after subtracting `HEAP_RESERVE_BYTES` for the young generation and the collector. */
-const FULL = 0.85
-const RECOVERED = 0.75
-const CRITICAL = 0.9
-const DEPLETED = 0.925
-const EXHAUSTED = 0.95
-/** The node lacks headroom for this long after it was above `RECOVERED`, so that each collection does not change the member record. */
+/** A full heap stays full down to this fraction of its limit. */
+const RECOVERED = NO_HEADROOM
+/** The node lacks headroom for this long after it was above `NO_HEADROOM`, so that each collection does not change the member record. */
 const TIGHT_MS = 30_000
 /** A full heap is collected after this long, and then periodically: a node that has stopped taking work allocates too little to cause that. */
 const COLLECT_AFTER_MS = 1000
@@ -28,11 +28,17 @@ const COLLECT_TIME_SHARE = 0.02
 const PROMOTION_CHECK = 0.8
 /** While the heap is exhausted, growth by this fraction of the limit since the last forced collection justifies another one. */
 const COLLECTIBLE = 0.02
-const HEAP_RESERVE_BYTES = 32 * 1024 * 1024
+/** The system's memory is measured again once this process has grown by this fraction of `ClientShedder.slackBytes`. */
+const GROWTH_STEP = 1 / 8
+/** Otherwise, it is not measured again before other processes could fill it at this rate, for up to `PAUSE_MS_MAX`. */
+const BYTES_PER_MS = 1024 * 1024
+const PAUSE_MS_MIN = 100
+const PAUSE_MS_MAX = 2000
+/** Without growth, examining the connections takes at most this share of the time. */
+const CENSUS_TIME_SHARE = 0.02
 
-interface Components {
-  readonly clock: Clock
-  readonly resources: Resources
+interface Components extends ClockAndLogger {
+  readonly resources: MemoryResources
 }
 
 export class MemoryMonitor {
@@ -40,6 +46,8 @@ export class MemoryMonitor {
   isCritical = false
   isDepleted = false
   isExhausted = false
+  readonly system: SystemMemory
+  readonly shedder: ClientShedder
   readonly #components: Components
   readonly #onFullChanged: () => void
   #queries = 0
@@ -50,14 +58,21 @@ export class MemoryMonitor {
   #collectedShare = 0
   /** A promoted replica did not fit. The data it loaded is garbage and must not make the heap count as full. */
   #hasReplicaGarbage = false
+  #measureAtMs = -Infinity
+  /** The lowest total of heap and buffers since the system's memory was measured. */
+  #lowestBytes = Infinity
+  #censusAtMs = -Infinity
+  #isCensusQueued = false
 
   constructor(components: Components, onFullChanged: () => void) {
     this.#components = components
     this.#onFullChanged = onFullChanged
+    this.system = new SystemMemory(components)
+    this.shedder = new ClientShedder(components, this.system)
   }
 
   get isFull(): boolean {
-    return this.isHeapFull
+    return this.isHeapFull || this.system.isFull
   }
 
   get lacksHeadroom(): boolean {
@@ -69,7 +84,7 @@ export class MemoryMonitor {
   }
 
   get shortage(): string | undefined {
-    if (!this.isHeapFull) return undefined
+    if (!this.isHeapFull) return this.system.shortage
     const { limitBytes } = this.#components.resources.heap()
     return `the heap is nearly full (limit ${mibText(limitBytes)}): give the node more memory or a larger heap (NODE_OPTIONS=--max-old-space-size=MIB), or store less data`
   }
@@ -77,6 +92,7 @@ export class MemoryMonitor {
   /** The periodic check. */
   tick(): void {
     if (this.isHeapFull && this.#components.clock.now() >= this.#collectAtMs) this.#collectGarbage()
+    if (this.system.garbageBytes > 0) this.system.releaseIfWorthwhile()
     this.#check()
   }
 
@@ -87,6 +103,9 @@ export class MemoryMonitor {
 
   /** True if there is enough memory for a promoted replica to load more data. May force a garbage collection. */
   canLoadReplica(): boolean {
+    this.#measureIfDue(this.#components.resources.heap())
+    if (this.system.share >= FULL) this.system.release()
+    if (this.system.share >= FULL) return false
     if (this.#heapShare() < PROMOTION_CHECK) return true
     this.#components.resources.collectGarbage()
     this.#hasReplicaGarbage = this.#heapShare() >= RECOVERED
@@ -95,7 +114,9 @@ export class MemoryMonitor {
 
   #check(): void {
     this.#queries = 0
-    let share = this.#heapShare()
+    const heap = this.#components.resources.heap()
+    this.#measureIfDue(heap)
+    let share = this.#heapShare(heap)
     const isWorthIt = share >= EXHAUSTED && share >= this.#collectedShare + COLLECTIBLE
     if (isWorthIt || (this.#hasReplicaGarbage && share >= FULL)) {
       this.#hasReplicaGarbage = false
@@ -103,17 +124,47 @@ export class MemoryMonitor {
       share = this.#collectedShare = this.#heapShare()
     }
     const nowMs = this.#components.clock.now()
-    if (share >= RECOVERED) this.#tightUntilMs = nowMs + TIGHT_MS
-    this.isCritical = share >= CRITICAL
-    this.isDepleted = share >= DEPLETED
-    this.isExhausted = share >= EXHAUSTED
-    if (!this.isExhausted) this.#collectedShare = 0
+    if (share < EXHAUSTED) this.#collectedShare = 0
+    const scarcest = Math.max(share, this.system.share)
+    if (scarcest >= NO_HEADROOM) this.#tightUntilMs = nowMs + TIGHT_MS
+    this.isCritical = scarcest >= CRITICAL
+    this.isDepleted = scarcest >= DEPLETED
+    this.isExhausted = scarcest >= EXHAUSTED
     const isFull = share >= (this.isHeapFull ? RECOVERED : FULL)
     if (isFull !== this.isHeapFull) {
       this.isHeapFull = isFull
       this.#collectAtMs = Math.max(this.#collectAtMs, nowMs + COLLECT_AFTER_MS)
       this.#onFullChanged()
     }
+  }
+
+  #measureIfDue(heap: HeapUsage): void {
+    const { system, shedder } = this
+    const bytes = totalBytes(heap)
+    const hasGrown = bytes - this.#lowestBytes >= GROWTH_STEP * shedder.slackBytes(heap)
+    this.#lowestBytes = Math.min(this.#lowestBytes, bytes)
+    const nowMs = this.#components.clock.now()
+    if (!hasGrown && nowMs < this.#measureAtMs) return
+    const wasFull = system.isFull
+    system.measure()
+    this.#lowestBytes = totalBytes(this.#components.resources.heap()) // `measure` may have released garbage
+    this.#measureAtMs =
+      nowMs + Math.min(PAUSE_MS_MAX, Math.max(PAUSE_MS_MIN, system.spareBytes / BYTES_PER_MS))
+    if (system.isFull !== wasFull) this.#onFullChanged()
+    if ((hasGrown || nowMs >= this.#censusAtMs) && shedder.mayBeDue(heap)) this.#queueCensus()
+  }
+
+  /** A check can run in the middle of a delivery. A microtask follows it before the next socket is read, which a deferred task would not. */
+  #queueCensus(): void {
+    if (this.#isCensusQueued) return
+    this.#isCensusQueued = true
+    void Promise.resolve().then(() => {
+      const { clock } = this.#components
+      const startMs = clock.now()
+      this.shedder.shedExcess()
+      this.#censusAtMs = startMs + (clock.now() - startMs) / CENSUS_TIME_SHARE
+      this.#isCensusQueued = false
+    })
   }
 
   #collectGarbage(): void {
@@ -123,8 +174,11 @@ export class MemoryMonitor {
     this.#collectAtMs = startMs + Math.max(COLLECT_INTERVAL_MS, (clock.now() - startMs) / COLLECT_TIME_SHARE)
   }
 
-  #heapShare(): number {
-    const { usedBytes, limitBytes } = this.#components.resources.heap()
-    return usedBytes / Math.max(1, limitBytes - HEAP_RESERVE_BYTES)
+  #heapShare(heap = this.#components.resources.heap()): number {
+    return heap.usedBytes / usableHeapBytes(heap.limitBytes)
   }
+}
+
+function totalBytes({ usedBytes, externalBytes }: HeapUsage): number {
+  return usedBytes + externalBytes
 }
