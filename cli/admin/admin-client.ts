@@ -10,9 +10,6 @@ import { sendRequest } from './http-request.ts'
 const TIMEOUT_MS = 5000
 const isApiError = objectOf({ error: objectOf({ code: isString, message: isString }) })
 
-/** Thrown if a Grapevine node responds with NOT_FOUND for a route, usually because it runs an older version. */
-export class UnknownRouteError extends GrapevineError {}
-
 /** HTTP client for a node's admin API. */
 export class AdminClient {
   readonly url: string
@@ -107,7 +104,7 @@ export class AdminClient {
     if (fault !== undefined && fault.code !== 'NOT_FOUND') {
       throw new GrapevineError('ADMIN_REFUSED', `${this.url} responded with ${fault.code}: ${fault.message}`)
     }
-    throw new (fault === undefined ? GrapevineError : UnknownRouteError)(
+    throw new GrapevineError(
       'ADMIN_UNREACHABLE',
       `${this.url} responded (HTTP ${statusCode}), but not as a Grapevine node${fault === undefined ? '' : ' that supports this request; is it an older version?'}; check --admin`,
     )

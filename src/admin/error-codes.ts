@@ -129,11 +129,7 @@ export const adminErrorCodes = {
     'Check the topic; the message may have expired.',
   ],
   ROLE_UNKNOWN: [404, 'There is no such role.', 'Check `grapevine roles`.'],
-  SESSION_UNAVAILABLE: [
-    503,
-    'The session is migrating, or its owner is not ready or too old.',
-    'Retry, or upgrade the owner.',
-  ],
+  SESSION_UNAVAILABLE: [503, 'The session is migrating, or its owner is not ready.', 'Retry.'],
   SESSION_UNKNOWN: [404, 'No session has that client id.', 'Check `grapevine sessions --all`.'],
   SUBSCRIPTION_REFUSED: [
     409,

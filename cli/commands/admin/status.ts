@@ -2,7 +2,7 @@ import { directoryOps, type DirectoryView } from '../../../src/schemas/admin/dir
 import { modeOps } from '../../../src/schemas/admin/mode.ts'
 import { statusOps, type NodeStatusView } from '../../../src/schemas/admin/status.ts'
 import { errorMessage } from '../../../core/errors.ts'
-import { UnknownRouteError, type AdminClient } from '../../admin/admin-client.ts'
+import type { AdminClient } from '../../admin/admin-client.ts'
 import { addAdminOptions, adminClient, quantity, wholeNumber } from '../../admin/admin-options.ts'
 import { WAIT_CONDITIONS, waitForStatus, type WaitGoal } from '../../admin/wait-for-status.ts'
 import { defineCommand, TEXT } from '../../define-command.ts'
@@ -102,8 +102,6 @@ async function fetchEtcd(client: AdminClient): Promise<ManagedEtcdStatus | undef
     const etcd = await client.call(clusterOps.etcd)
     return etcd.members.length === 0 ? undefined : etcd
   } catch (error) {
-    return error instanceof UnknownRouteError
-      ? undefined
-      : { members: [], warnings: [`the state of etcd is unknown: ${errorMessage(error)}`] }
+    return { members: [], warnings: [`the state of etcd is unknown: ${errorMessage(error)}`] }
   }
 }
