@@ -41,7 +41,7 @@ export function newClaimStats() {
     /** Expiry or will updates dropped because too many were pending or the node was stopping. */
     rewritesDropped: 0,
     /** Bytes currently charged to `WillBudget`: this node's wills in the coordination store or being written, unless awaiting deletion. */
-    keptWillBytes: 0,
+    storedWillBytes: 0,
     /** Times a will was encoded as a header only, being too large or over the budget. The leader cannot publish such a will. */
     willsLeftOut: 0,
   }

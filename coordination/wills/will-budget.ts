@@ -66,7 +66,7 @@ export class WillBudget {
     if (will === undefined || id === undefined) return undefined
     const whole = encodeWill(will, id, dueAtMs)
     if (isLeftOut(whole)) this.#tooLarge.note(clientId)
-    const totalBytes = this.#stats.keptWillBytes + whole.length
+    const totalBytes = this.#stats.storedWillBytes + whole.length
     const hasRoom = totalBytes <= this.#bytesMax
     const tenant = tenantOfClientId(clientId)
     const isOverShare =
@@ -76,7 +76,7 @@ export class WillBudget {
     if (hasRoom && isOverShare) this.#overShare.note(clientId)
     const value = hasRoom && !isOverShare ? whole : encodeWill(will, id, dueAtMs, 0)
     if (isLeftOut(value)) this.#stats.willsLeftOut++
-    this.#stats.keptWillBytes += value.length
+    this.#stats.storedWillBytes += value.length
     this.#tenantBytes.add(tenant, value.length)
     this.#note(!hasRoom, clientId)
     return value
@@ -85,7 +85,7 @@ export class WillBudget {
   /** Refunds the bytes of a will that was removed or never stored. */
   refund(clientId: ClientId, bytes: number): void {
     if (bytes === 0) return
-    this.#stats.keptWillBytes -= bytes
+    this.#stats.storedWillBytes -= bytes
     this.#tenantBytes.add(tenantOfClientId(clientId), -bytes)
   }
 

@@ -48,7 +48,7 @@ export interface NodePorts {
   readonly routing: RoutingControl
   readonly rebalancing: Rebalancing
   readonly bans: BanControl
-  readonly stories: ClientHistorySource
+  readonly history: ClientHistorySource
   readonly messages: MessageControl
   readonly topics: TopicSampling
   readonly tracing: TraceControl

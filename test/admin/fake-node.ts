@@ -552,7 +552,7 @@ export function adminOptions(given: Partial<AdminServerOptions> & AdminTokens = 
     tracing: new FakeTracing(),
     topics: { live: () => noTopics, retained: () => noTopics },
     messages: new FakeMessages(),
-    stories: { historyOf: () => [], refusals: () => [] },
+    history: { historyOf: () => [], refusals: () => [] },
     members: () => [],
     others: new FakeMembers().of('node-0'),
     reload: () => Promise.resolve({ disconnected: 0 }),

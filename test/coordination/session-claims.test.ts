@@ -320,7 +320,7 @@ describe('SessionClaims', () => {
       assert.deepEqual([rig.willOf('a', 100, 'c4'), rig.willOf('a', 100, 'c5')], [4, 5])
       assert.equal(a.claims.stats.willsLeftOut, 0)
       for (const clientId of ['c1', 'c4', 'c5']) a.owned.release(clientId)
-      assert.equal(a.claims.stats.keptWillBytes, 0)
+      assert.equal(a.claims.stats.storedWillBytes, 0)
     })
 
     it('limits a tenant to its share, without dropping a stored will that is rewritten', async () => {
@@ -345,7 +345,7 @@ describe('SessionClaims', () => {
         const answer = await rig.claim(a, 'x', 3600, false, willRecord(i + 1))
         assert.equal(answer.status, 'refused')
       }
-      assert.equal(a.claims.stats.keptWillBytes, 0)
+      assert.equal(a.claims.stats.storedWillBytes, 0)
     })
   })
 

@@ -109,12 +109,12 @@ describe('A will that its owner publishes', () => {
   it('delays a takeover only until its stuck forward is in the outbox', async () => {
     await connect('node-0', IMMEDIATE)
     const { stats } = brokerOf(world.node('node-0')).coordinator.ownership.claims
-    const { keptWillBytes } = stats
+    const { storedWillBytes } = stats
     world.conditions.block('node-0', 'node-1')
     const returned = await connect('node-0', { ...IMMEDIATE, cleanStart: true })
     await world.clock.advance(1200)
     assert.equal(returned.isConnected, true)
-    assert.equal(stats.keptWillBytes, keptWillBytes)
+    assert.equal(stats.storedWillBytes, storedWillBytes)
   })
 
   it('is not left to the leader when the owner stops', async () => {

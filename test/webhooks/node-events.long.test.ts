@@ -74,12 +74,14 @@ describe('node events of three processes with etcd and default replication', fun
     a.child.kill('SIGCONT')
     await until(() => eventsOf('a').at(-1) === 'node.joined')
 
-    await until(async () => (await metric(a, 'store_copy_in_sync')) === 1)
+    await until(async () => (await metric(a, 'replica_in_sync')) === 1)
     const before = eventsOf('a').length
     a.child.kill('SIGKILL')
     // The replica is promoted, joins as `a`, and leaves again.
     await until(() => /"standsInFor":"a"/.test(b.log + c.log))
-    await until(async () => (await metric(b, 'stand_ins')) + (await metric(c, 'stand_ins')) === 0)
+    await until(
+      async () => (await metric(b, 'promoted_replicas')) + (await metric(c, 'promoted_replicas')) === 0,
+    )
     // A clean stop flushes the node's webhook queues, so a second node.left for `a` would have arrived before the assertions.
     for (const { child } of [c, b]) if (child.kill()) await once(child, 'exit')
     assert.deepEqual(eventsOf('a').slice(before), ['node.left'])

@@ -9,11 +9,11 @@ import {
 } from '../../schemas/admin/history.ts'
 import type { AdminApi, NodePorts } from '../admin-api.ts'
 
-export function addHistoryRoutes(api: AdminApi, { stories }: NodePorts): void {
+export function addHistoryRoutes(api: AdminApi, { history }: NodePorts): void {
   api.serve(historyOps, {
     here({ clientId }) {
       const { nodeId } = api
-      const events = stories
+      const events = history
         .historyOf(clientId)
         .map(({ atMs, event, count }) => ({ atMs, nodeId, ...viewOf(event, count) }))
       return { clientId, events, unresponsive: [] }
@@ -24,7 +24,7 @@ export function addHistoryRoutes(api: AdminApi, { stories }: NodePorts): void {
     },
     refusalsHere() {
       const { nodeId } = api
-      const refusals = stories.refusals().map(({ atMs, event, count = 1 }) => ({
+      const refusals = history.refusals().map(({ atMs, event, count = 1 }) => ({
         atMs,
         nodeId,
         clientId: event.clientId,

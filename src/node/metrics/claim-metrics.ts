@@ -43,7 +43,7 @@ export function claimMetrics(stats: Readonly<ClaimStats>): Metric[] {
     gauge(
       'kept_will_bytes',
       'Bytes of will messages that this node stores in the coordination store.',
-      () => stats.keptWillBytes,
+      () => stats.storedWillBytes,
     ),
     ...counters(() => stats, {
       willsLeftOut: [

@@ -242,7 +242,7 @@ async function openAdmin(
     tracing: broker.parts.tracer,
     topics: broker.parts.topics,
     messages: broker.messages,
-    stories: broker.parts.history,
+    history: broker.parts.history,
     others: directory.requests.admin,
     members: () => broker.coordinator.members,
     logger,

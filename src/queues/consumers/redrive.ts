@@ -53,7 +53,7 @@ export async function redrive(
  * Queues detect a message that an interrupted call has already given them.
  */
 export function republish(name: string, count: number, ports: RedrivePorts): Promise<number> {
-  const { consumer, finish } = mover('put-back', count, ports, async message => {
+  const { consumer, finish } = mover('republish', count, ports, async message => {
     const { queueId, position, publication } = message
     const topic = deliveredTopic(publication.topic, { name })
     const copy = republishOf(message, queueId, topic)
