@@ -85,6 +85,8 @@ export const limits = {
   wideWindowBytesMax: 16 * 1024 * 1024,
   wideWindowBytesMin: 512 * 1024,
   inflightBytesTotalMax: 256 * 1024 * 1024,
+  /** Unless `queues.sessionBytesMax` is set: the queue of a session that is not stored. Beyond it, the client is disconnected. */
+  unstoredSessionBytesMax: 16 * 1024 * 1024,
   /** Headroom above `queues.sessionBytesMax` for messages that still reach a connected client's queue, until backpressure times out. */
   sessionExcessBytesMax: 32 * 1024 * 1024,
   /** Like `sessionExcessBytesMax`, above `queues.sessionMessagesMax`. Beyond either headroom, messages are dropped (counted). */

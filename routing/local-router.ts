@@ -125,6 +125,13 @@ export class LocalRouter {
     return this.#index.match(publication.topic).some(match => addsToBacklog(match, publication))
   }
 
+  /** Returns the subscriptions of the durable queues that would store the publication although they refuse publishers. */
+  refusingQueuesOf(publication: Publication): LocalMatch[] {
+    return this.#index
+      .match(publication.topic)
+      .filter(match => match.subscriber.refusesPublishers === true && addsToBacklog(match, publication))
+  }
+
   /** Returns the subscriptions for which a full node would have to keep a forward; none if it would refuse the forward for that target. */
   backlogOfForward(publication: Publication, target: SharedTarget | undefined): LocalMatch[] {
     return this.#recipientsOf(publication, target).filter(

@@ -35,7 +35,7 @@ import type { MatchedGroup, SharedGroups } from './index/shared-groups.ts'
 type RouterRemote = Pick<RemoteIndex, 'match' | 'matchParts' | 'matchShared' | 'unknownNodes'>
 type RouterForwarder = Pick<
   PeerForwarder,
-  'forward' | 'forwardToGroup' | 'members' | 'takeOver' | 'isLinked' | 'isSpooling'
+  'forward' | 'forwardToGroup' | 'members' | 'takeOver' | 'isLinked' | 'isSpooling' | 'isOutboxRefusing'
 > &
   Partial<Pick<PeerForwarder, 'backlogs' | 'demand'>>
 
@@ -106,15 +106,29 @@ export class MeshRouter implements PublishRouter {
   addsToBacklog(publication: Publication): boolean {
     const { topic } = publication
     const isSpooling = (nodeId: NodeId): boolean => this.#forwarder.isSpooling(nodeId)
-    if (this.local.addsToBacklog(publication) || this.#remote.match(topic).some(isSpooling)) return true
-    // Every partition of a queue counts, because the choice may depend on the id, which is not assigned yet.
-    if (this.#remote.matchParts(topic).some(({ members }) => [...members.keys()].some(isSpooling)))
-      return true
+    if (this.local.addsToBacklog(publication) || this.#mayGoTo(topic, isSpooling)) return true
     return this.#groupsOf(topic).some(target => {
       const { local, remote } = this.#matched(topic, target)
       if (remote !== undefined && ![...remote.members.keys()].every(isSpooling)) return false
       return local === undefined || addsToGroupBacklog(local, publication)
     })
+  }
+
+  reachesFullBacklog(publication: Publication): boolean {
+    const { topic } = publication
+    const isFull = (nodeId: NodeId): boolean => this.#forwarder.isOutboxRefusing(nodeId)
+    if (this.local.refusingQueuesOf(publication).length > 0 || this.#mayGoTo(topic, isFull)) return true
+    return this.#groupsOf(topic).some(target => {
+      const { local, remote } = this.#matched(topic, target)
+      return local === undefined && remote !== undefined && remote.members.keys().every(isFull)
+    })
+  }
+
+  /** True if one of the selected nodes may have an ordinary subscription or a queue partition for the topic. */
+  #mayGoTo(topic: string, isSelected: (nodeId: NodeId) => boolean): boolean {
+    if (this.#remote.match(topic).some(isSelected)) return true
+    // Every partition of a queue counts, because the choice may depend on the id, which is not assigned yet.
+    return this.#remote.matchParts(topic).some(({ members }) => members.keys().some(isSelected))
   }
 
   peerWithoutSpace(publication: Publication): NodeId | undefined {

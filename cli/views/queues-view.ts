@@ -63,9 +63,11 @@ export function renderQueue(queue: QueueView): string {
   const { ordered, ackTopics, partitions, deliveriesMax } = queue
   const deliveries =
     deliveriesMax === undefined ? '' : ` or ${counted(deliveriesMax, 'delivery', 'deliveries')}`
+  const size =
+    queue.sharesDisk === true ? `its share of the disk, now ${maxBytes} bytes` : `${maxBytes} bytes`
   const lines = [
     ['topics', [...filters.map(printableName), `$queue/${name}/#`].join(', ')],
-    ['limit', `${maxBytes} bytes${maxAgeMs === undefined ? '' : `, ${maxAgeMs} ms old`}`],
+    ['limit', `${size}${maxAgeMs === undefined ? '' : `, ${maxAgeMs} ms old`}`],
     [
       'per consumer',
       `${counted(inflightMax, 'message')} in flight, acknowledgement timeout ${ackTimeoutMs} ms`,

@@ -36,6 +36,8 @@ const optionalShape = {
   lacksHeadroom: isTrue,
   isDiskStalled: isTrue,
   isDiskDepleted: isTrue,
+  spareDiskBytes: isNumber,
+  largestBacklogBytes: isNumber,
   isHandingOver: isTrue,
   damage: isString,
   progress: isString,

@@ -14,6 +14,8 @@ export interface Capacity {
   readonly isDiskDepleted: boolean
   /** True if a depleted node has no space even for the forwards that it would store to keep a link moving. */
   readonly isReserveSpent: boolean
+  /** The free disk space above `storage.freeBytesMin`, or 0 if it cannot be measured. `DiskShare.bytesMax` limits a backlog by it. */
+  readonly usableDiskBytes: number
   /** Call for each item that is stored or buffered without reading `isFull`, so that a large fan-out or burst is detected too. */
   noteStored?(): void
   /** Registers a live collection of connections. In a shortage of memory, those that hold the most are shed. */

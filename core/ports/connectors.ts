@@ -201,7 +201,7 @@ export interface ConnectorStatus extends Omit<SenderStatus, 'state'>, Readonly<I
   /** `stopped`: see `ConnectorAdapters.isTrial`. */
   readonly state: SenderStatus['state'] | 'stopped'
   readonly queue: QueueStatus
-  /** The partition's share of `ConnectorDefinition.maxBytes`. */
+  /** The partition's part of `ConnectorDefinition.maxBytes`, or of the connector's share of the disk. */
   readonly maxBytes: number
   /** Only a delay connector has this limit. */
   readonly messagesMax?: number | undefined

@@ -70,6 +70,10 @@ export interface MemberDescription {
   readonly lacksHeadroom?: boolean
   /** `Capacity.isDiskDepleted`. */
   readonly isDiskDepleted?: boolean
+  /** Free disk space that backlogs may use, after the space for a failover is set aside (PROTOCOL 1.17). Updated after a large change. */
+  readonly spareDiskBytes?: number
+  /** The size of the member's largest backlog, updated likewise. */
+  readonly largestBacklogBytes?: number
   /** True if the member is `draining` because of a critical shortage, and will become `ready` again by itself (PROTOCOL 1.9). */
   readonly isHandingOver?: boolean
   /** Describes how far a joining node has caught up on retained messages, for operators. */

@@ -11,8 +11,13 @@ export interface QueueDeclaration {
   readonly former?: readonly string[] | undefined
   /** The queue stores messages that match these filters and, unless it is a connector's, messages published under `$queue/<name>/`. */
   readonly filters: readonly string[]
-  /** Size limit, divided among the partitions. Beyond it the oldest messages are dropped, but a direct publish may be refused instead. */
-  readonly maxBytes: number
+  /**
+   * Size limit, divided among the partitions. Beyond it the oldest messages are dropped, but a direct publish may be refused instead.
+   * Without it, the queue may grow to its share of the disk (PROTOCOL 1.17).
+   */
+  readonly maxBytes?: number | undefined
+  /** `consumed` once a client has consumed the queue; `streamed` while clients have only read it as a stream; absent until either. */
+  readonly usage?: 'consumed' | 'streamed' | undefined
   /** Older messages expire. Undefined means no age limit. */
   readonly maxAgeMs?: number | undefined
   /** Maximum number of unacknowledged messages per consumer. Does not apply to stream readers. */
@@ -87,7 +92,15 @@ export interface QueuePart {
 
 export type QueueOptions = Omit<
   QueueDeclaration,
-  'id' | 'former' | 'formerRemoteFilters' | 'revision' | `resize${string}` | 'older' | 'part' | 'retired'
+  | 'id'
+  | 'former'
+  | 'formerRemoteFilters'
+  | 'revision'
+  | 'usage'
+  | `resize${string}`
+  | 'older'
+  | 'part'
+  | 'retired'
 >
 
 /** New values for some options of a queue. Null removes an optional one. */
@@ -163,6 +176,8 @@ export interface QueueControl {
   declared(): readonly QueueDeclaration[]
   /** The queues and partitions that are open on this node. */
   here(): readonly QueueStatus[]
+  /** The size limit of a queue or partition: its `maxBytes`, or else its current share of this node's disk. */
+  bytesMaxOf(declaration: QueueDeclaration): number
   /**
    * Creates a queue. Refusals: `exists` (a queue has that name), `full` (`limits.queuesMax` is reached) or `no-tenant`.
    */
@@ -310,7 +325,7 @@ export interface ConnectorDefinition {
   /** The topic filters whose messages are sent. */
   readonly filters: readonly string[]
   readonly partitions: number
-  readonly maxBytes: number
+  readonly maxBytes?: number | undefined
   readonly maxAgeMs?: number | undefined
   /** The queue for rejected messages. Without it they are dropped and counted. */
   readonly deadLetters?: string | undefined

@@ -71,6 +71,8 @@ export interface LocalDelivery {
   hasRoomFor(publication: Publication): boolean
   /** True if a delivery at QoS ≥ 1 would stay on this node indefinitely: the client is offline, or this is a durable queue. */
   addsToBacklog?(publication: Publication): boolean
+  /** True for a durable queue at its share of the disk, once pausing its publishers has made no room (PROTOCOL 1.17). */
+  readonly refusesPublishers?: boolean
   /** True for a durable queue whose consumers keep up with it. */
   readonly isBeingConsumed?: boolean
   /** True while the session is migrating to another node. */
@@ -360,6 +362,8 @@ export interface PublishRouter {
   addsToBacklog(publication: Publication): boolean
   /** Returns another node that would have to store this QoS ≥ 1 publication, and has reported that it has no space for it. */
   peerWithoutSpace(publication: Publication): NodeId | undefined
+  /** True if the publication would be stored in a queue or outbox of this node that `DiskShare.refuses`. */
+  reachesFullBacklog(publication: Publication): boolean
   /** Routes synchronously to local subscribers and peers. `acceptance` is undefined if and only if QoS is 0. */
   publish(publication: Publication, acceptance: Acceptance | undefined): void
   /**

@@ -35,12 +35,13 @@ const part = objectFormat<QueuePart>({
   isOver: 'isOver',
 })
 
-export const declarationFormat = objectFormat<QueueDeclaration>({
+const fields = objectFormat<QueueDeclaration>({
   name: 'name',
   id: 'id',
   former: 'former',
   filters: 'filters',
   maxBytes: 'maxBytes',
+  usage: 'usage',
   maxAgeMs: 'maxAgeMs',
   inflightMax: 'inflightMax',
   ackTimeoutMs: 'answerMs',
@@ -59,3 +60,34 @@ export const declarationFormat = objectFormat<QueueDeclaration>({
   part: ['part', part],
   retired: ['retired', counters],
 })
+
+/** The stored `maxBytes` of a queue that has none. Releases up to 0.7.0 stored it as their default, and cannot read a queue without one. */
+const NO_MAX_BYTES = 1_073_741_824
+
+interface StoredLimit {
+  readonly maxBytes?: number
+  /** True if `maxBytes` is a limit although it equals `NO_MAX_BYTES`. */
+  readonly hasMaxBytes?: true
+  readonly connector?: object
+}
+
+export const declarationFormat: JsonFormat<QueueDeclaration> = {
+  toJson(declaration) {
+    const { maxBytes, connector } = declaration
+    if (maxBytes !== undefined)
+      return { ...fields.toJson(declaration), ...(maxBytes === NO_MAX_BYTES && { hasMaxBytes: true }) }
+    const limit = { maxBytes: NO_MAX_BYTES }
+    return fields.toJson({ ...declaration, ...limit, connector: connector && { ...connector, ...limit } })
+  },
+
+  fromJson(json) {
+    const { hasMaxBytes, ...stored } = json as StoredLimit
+    if (hasMaxBytes === true || stored.maxBytes !== NO_MAX_BYTES) return fields.fromJson(stored)
+    const connector = stored.connector && withoutMaxBytes(stored.connector)
+    return fields.fromJson({ ...withoutMaxBytes(stored), connector })
+  },
+}
+
+function withoutMaxBytes({ maxBytes: _, ...rest }: StoredLimit): object {
+  return rest
+}

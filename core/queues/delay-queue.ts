@@ -3,6 +3,7 @@ import type { ConnectorDefinition } from '../ports/queues.ts'
 
 export interface DelayDefinition extends ConnectorDefinition {
   readonly type: 'delay'
+  readonly maxBytes: number
   readonly messagesMax: number
 }
 

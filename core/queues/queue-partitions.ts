@@ -5,6 +5,7 @@
  * After a resize the old partitions remain at least until they are empty and every running node has switched to the new ones. Each
  * publication carries the resize number that its node was using; that number selects the old or the new partitions.
  */
+import type { DiskShare } from '../disk-share.ts'
 import type { QueueCounters, QueueDeclaration, QueueGeneration, QueuePart } from '../ports/queues.ts'
 
 const MARK = '#'
@@ -47,10 +48,15 @@ function partitionsIn(
       name: of.name + MARK + label,
       id: `${of.id}.${label}`,
       former: of.former?.map(id => `${id}.${label}`),
-      maxBytes: Math.ceil(of.maxBytes / count),
+      maxBytes: of.maxBytes && Math.ceil(of.maxBytes / count),
       part,
     }
   })
+}
+
+/** Returns the current size limit of one of `partsOf`: its part of `maxBytes`, or else of the queue's share of the disk. */
+export function partitionBytesMax({ maxBytes, part }: QueueDeclaration, diskShare: DiskShare): number {
+  return maxBytes ?? Math.ceil(diskShare.bytesMax(diskShare.floors.queueBytes) / (part?.count ?? 1))
 }
 
 /** True if a restored coordination store gave two resizes the same number. Their partitions are unrelated, but have the same names. */

@@ -256,8 +256,21 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: 'queue {{ $labels.queue }} is {{ $value | humanizePercentage }} full; at maxBytes it drops or refuses messages'
+          summary: 'queue {{ $labels.queue }} is {{ $value | humanizePercentage }} full; at its limit it drops or refuses messages'
           runbook: A durable queue is backing up
+      - alert: GrapevineBacklogGrowing
+        expr: grapevine_backlogs_growing > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'A backlog on {{ $labels.instance }} is approaching its share of the disk; grapevine status shows the time that is left'
+          runbook: A backlog is reaching its share of the disk
+      - alert: GrapevineBacklogFull
+        expr: grapevine_backlogs_full > 0
+        labels: { severity: critical }
+        annotations:
+          summary: 'A backlog on {{ $labels.instance }} is at its share of the disk, and misses messages or refuses publishers'
+          runbook: A backlog is reaching its share of the disk
       - alert: GrapevineQueuePaused
         expr: grapevine_queue_partitions_paused > 0
         for: 5m
@@ -288,7 +301,7 @@ groups:
           or grapevine_connector_backlog_messages >= 0.8 * grapevine_connector_backlog_messages_max
         labels: { severity: critical }
         annotations:
-          summary: 'the backlog of connector {{ $labels.connector }} is close to maxBytes or messagesMax, beyond which messages are dropped or refused'
+          summary: 'the backlog of connector {{ $labels.connector }} is close to its limit, beyond which messages are dropped or refused'
           runbook: A connector is backing up
       - alert: GrapevineConnectorDropping
         expr: increase(grapevine_connector_dropped_total[10m]) > 0 or increase(grapevine_connector_imports_dropped_total[10m]) > 0

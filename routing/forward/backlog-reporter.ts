@@ -2,7 +2,8 @@
  * Tells senders for which subscriptions this node has no space, so that they refuse new messages for them (PROTOCOL 1.7). Once acknowledged,
  * such a message could only be deferred, and would hold up all later forwards from its sender.
  *
- * Invariant: a report lasts only while its subscription would add to the backlog, the node cannot hand over, and the link stays up.
+ * Invariant: a report lasts only while the link stays up, and either its queue refuses publishers (PROTOCOL 1.17), or its subscription would
+ * add to the backlog of a node that cannot hand over.
  */
 import type { NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
@@ -41,6 +42,12 @@ export class BacklogReporter {
     components.transport.addPeerListener({ onPeerUp: reset, onPeerDown: reset })
   }
 
+  /** Reports the queues that refuse publishers, if a forward from `nodeId` is for any. */
+  reportRefusingQueues(nodeId: NodeId, publication: Publication): void {
+    for (const match of this.#components.local.refusingQueuesOf(publication))
+      this.report(nodeId, match, publication, undefined)
+  }
+
   /** Reports a subscription that a forward from `nodeId` has matched. Returns true if that node has been told, now or earlier. */
   report(
     nodeId: NodeId,
@@ -49,7 +56,7 @@ export class BacklogReporter {
     target: SharedTarget | undefined,
   ): boolean {
     const { transport, clock } = this.#components
-    if (!this.isNeeded() || !transport.isUp(nodeId)) return false
+    if (!transport.isUp(nodeId)) return false
     const filter = filterOf(match, publication.topic)
     let report = this.#reports.get(filter)
     if (report === undefined) {
@@ -76,7 +83,10 @@ export class BacklogReporter {
     const { transport, local } = this.#components
     const isNeeded = this.isNeeded()
     for (const [filter, { probe, target, byteCount, peers }] of this.#reports) {
-      const backlog = isNeeded ? local.backlogOfForward(probe, target) : []
+      const backlog = [
+        ...(isNeeded ? local.backlogOfForward(probe, target) : []),
+        ...local.refusingQueuesOf(probe),
+      ]
       if (backlog.some(match => filterOf(match, probe.topic) === filter)) continue
       const frame = encodeText(frameKind.hasSpace, filter)
       for (const nodeId of peers) if (transport.send(nodeId, 'forward', frame)) peers.delete(nodeId)

@@ -1,3 +1,4 @@
+import type { DiskShare } from '../../core/disk-share.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { LatencyHistogram } from '../../core/latency-histogram.ts'
 import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
@@ -21,6 +22,7 @@ export interface ForwarderComponents extends ClockAndLogger {
   readonly journal: Pick<SessionJournal, 'appended' | 'committed' | 'onCommitted'>
   readonly outboxJournal: OutboxJournal
   readonly room: Pick<Capacity, 'isCritical' | 'isDepleted' | 'isReserveSpent'>
+  readonly diskShare: DiskShare
   readonly timeline: Pick<Timeline, 'now'>
   /** Seeds the hashes of topic filters. */
   readonly secret: number

@@ -21,6 +21,8 @@ export class ForwardPeer {
   isResumed = false
   /** True if this incarnation announced that it is leaving and holds no sessions. */
   isLeaving = false
+  /** True if the member was last seen draining, as it does before a planned restart. */
+  isDraining = false
   /**
    * State of the FLUSH exchange (see flush-rounds.ts). `flushed` is the latest round that the peer answered. `asked` is the round
    * of this node's outstanding request, or equals `flushed` if there is none. `token` is the peer's unanswered request (0 if none), and
@@ -83,7 +85,7 @@ export class ForwardPeer {
   /** Marks the node as offline: its messages are spooled until it returns. */
   markOffline(): void {
     this.presence = 'away'
-    this.queue.setOffline(true)
+    this.queue.setOffline(true, this.isDraining)
     this.updateFull()
   }
 

@@ -8,6 +8,7 @@
  */
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
+import type { Member } from '../../core/ports/membership.ts'
 import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import { isQueueOffer } from '../local-router.ts'
 import { isForGroup, qosOf, topicOf } from '../wire/forward-codec.ts'
@@ -17,6 +18,8 @@ import type { OutgoingForward } from './outgoing-forwards.ts'
 import { Outbox } from './outbox.ts'
 import { PeerQueue, type OutboxLimits, type Undelivered } from './peer-queue.ts'
 import type { ForwardContext } from './forward-context.ts'
+
+export type ForwardMember = PeerAddress & Partial<Pick<Member, 'state'>>
 
 /** Callbacks to the forwarder, which sends the queued publications. All but `onRefilled` are called synchronously. */
 export interface ForwardPeersListener {
@@ -97,14 +100,15 @@ export class ForwardPeers {
   }
 
   /** Replaces the members. A departed one is marked offline, or forgotten if it left holding no sessions and its queue is all in memory. */
-  setMembers(members: readonly PeerAddress[]): void {
+  setMembers(members: readonly ForwardMember[]): void {
     const now = new Set(members.map(({ nodeId }) => nodeId))
     this.members = [...now]
     for (const peer of this.#byId.values()) {
       if (peer.presence === 'member' && !now.has(peer.nodeId)) this.#onGone(peer)
     }
-    for (const { nodeId, incarnation } of members) {
+    for (const { nodeId, incarnation, state } of members) {
       const peer = this.#byId.get(nodeId) ?? this.#add(nodeId, incarnation)
+      peer.isDraining = state === 'draining'
       if (peer.joined(incarnation)) this.#offline.delete(nodeId)
     }
   }
@@ -192,7 +196,8 @@ export class ForwardPeers {
   #add(nodeId: NodeId, incarnation: Incarnation, outbox = this.#newOutbox(nodeId)): ForwardPeer {
     const onRefilled = (): void => this.#listener.onRefilled(peer)
     const onSpooling = (): void => void this.awaitingCommit.add(peer)
-    const queue = new PeerQueue({ ...this.#context, limits: this.#limits, onSpooling }, outbox, onRefilled)
+    const components = { ...this.#context, nodeId, limits: this.#limits, onSpooling }
+    const queue = new PeerQueue(components, outbox, onRefilled)
     const peer = new ForwardPeer(nodeId, incarnation, queue, onRefilled, () => this.#listener.onRoom())
     queue.outgoing.lastSequence = this.#lastRemovedSequence
     this.#byId.set(nodeId, peer)

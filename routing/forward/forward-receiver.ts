@@ -140,6 +140,8 @@ export class ForwardReceiver {
     const decoded = decodePublish(frame, nowMs, publisher)
     const sender = this.#senders.get(from.nodeId)
     if (decoded === undefined || sender === undefined) return false
+    if (decoded.sequence > 0 && this.#components.diskShare.isRefusing)
+      this.reporter.reportRefusingQueues(from.nodeId, decoded.publication)
     if (decoded.sequence > 0 && (sender.deferred.count > 0 || this.#mustDefer(from, decoded, nowMs))) {
       this.stats.deferred++
       // Copy the frame, because the transport may reuse its buffer.
@@ -155,7 +157,7 @@ export class ForwardReceiver {
     const backlog = local.backlogOfForward(publication, target)
     const [first] = backlog
     if (first === undefined) return false
-    const isReported = this.reporter.report(nodeId, first, publication, target)
+    const isReported = this.reporter.isNeeded() && this.reporter.report(nodeId, first, publication, target)
     // A flow that is about to end may use more of the reserve. A migrated session's routes are withdrawn after its last older forward.
     const isEnding = isReported || backlog.every(({ subscriber }) => subscriber.isDeparting === true)
     return isEnding ? room.isReserveSpent : room.isDepleted

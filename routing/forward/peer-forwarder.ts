@@ -28,7 +28,7 @@ import { decodeHold } from '../wire/hold-codec.ts'
 import { DemandQueries } from './demand-queries.ts'
 import type { ForwarderComponents } from './forward-context.ts'
 import type { ForwardPeer } from './forward-peer.ts'
-import { ForwardPeers } from './forward-peers.ts'
+import { ForwardPeers, type ForwardMember } from './forward-peers.ts'
 import { newForwarderStats } from './forwarder-stats.ts'
 import { FlushRounds } from './flush-rounds.ts'
 import { ForwardReceiver } from './forward-receiver.ts'
@@ -143,7 +143,7 @@ export class PeerForwarder implements Forwarder {
   }
 
   /** Replaces the members (see `ForwardPeers.setMembers`) and sends RESUME to each linked one that has not had it on its current link. */
-  setMembers(members: readonly PeerAddress[]): void {
+  setMembers(members: readonly ForwardMember[]): void {
     this.peers.setMembers(members)
     for (const { nodeId } of members) this.#sendResume(nodeId)
     this.flushes.changed()
@@ -170,8 +170,8 @@ export class PeerForwarder implements Forwarder {
    * Forwards to a node's ordinary subscribers. Never throws, and does nothing for an unknown or forgotten node. QoS 0 is sent, or dropped
    * and counted. QoS ≥ 1 is sent in order, and resent after a reconnect, until the peer accepts it, the peer is forgotten, or it expires in
    * the outbox. `acceptance` expects one settlement or, if the peer is lagging or offline, requires the outbox write to be committed
-   * instead. If the outbox has no space, the message and `acceptance` wait for space, but for an offline peer the message is dropped and
-   * counted.
+   * instead. At a limit that the operator has set for the outbox, the message and `acceptance` wait for space, but for an offline peer
+   * the message is dropped and counted.
    */
   forward(nodeId: NodeId, publication: Publication, acceptance: Acceptance | undefined): void {
     this.#forwardTo(nodeId, publication, undefined, acceptance, 0)
@@ -196,6 +196,14 @@ export class PeerForwarder implements Forwarder {
   isSpooling(nodeId: NodeId): boolean {
     const peer = this.#byId.get(nodeId)
     return peer !== undefined && peer.presence !== 'forgotten' && peer.queue.isDurable
+  }
+
+  /** True if new messages for that node must be refused, because its outbox is at its share of the disk. */
+  isOutboxRefusing(nodeId: NodeId): boolean {
+    const peer = this.#byId.get(nodeId)
+    return (
+      peer !== undefined && peer.presence !== 'forgotten' && this.#components.diskShare.refuses(peer.queue)
+    )
   }
 
   isLinked(nodeId: NodeId): boolean {

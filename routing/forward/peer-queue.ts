@@ -6,10 +6,15 @@
  * ends when the peer is online and has caught up (`#leaveDurable`). Invariants: publications are sent in the order added; a publisher is
  * acknowledged only when the peer has the publication or the outbox has committed it, unless the publication is refused, redispatched or
  * dropped (see `setOffline` and `abandon`).
+ *
+ * Unless the operator has set a limit, the outbox stores everything that reaches it. At its share of the disk, publishers are paused, and
+ * later refused before their messages are routed (PROTOCOL 1.17).
  */
-import type { ClientId } from '../../core/ids.ts'
+import type { Backlog } from '../../core/disk-share.ts'
+import type { ClientId, NodeId } from '../../core/ids.ts'
 import { errorMessage } from '../../core/errors.ts'
 import { limits } from '../../core/limits.ts'
+import type { Timer } from '../../core/ports/clock.ts'
 import type { OutboxRecord } from '../../core/ports/storage/outbox-journal.ts'
 import type { Acceptance } from '../../core/ports/routing.ts'
 import { isQueueOffer } from '../local-router.ts'
@@ -22,12 +27,16 @@ import type { ForwardContext } from './forward-context.ts'
 export interface OutboxLimits {
   /** A peer that takes longer than this to accept a publication is lagging, and its queue moves to the outbox. */
   readonly acceptTimeoutMs: number
-  /** Maximum messages in one peer's outbox. When the peer goes offline, its in-memory window is stored even beyond this limit. */
+  /** The operator's limit for one peer's outbox, or Infinity. When the peer goes offline, its in-memory window is stored even beyond it. */
   readonly outboxMessagesMax: number
+  /** With Infinity, the outbox may grow to its share of the disk. */
   readonly outboxBytesMax: number
+  /** For this long after a planned stop, publishers wait at those limits as they do for a lagging peer. Default: 0. */
+  readonly restartGraceMs?: number
 }
 
 interface PeerQueueComponents extends ForwardContext {
+  readonly nodeId: NodeId
   readonly limits: OutboxLimits
   /** Called when `needsCommits` may have become true. */
   readonly onSpooling: () => void
@@ -44,7 +53,7 @@ type Held = Omit<Undelivered, 'attempt'>
 /** A record that is taken from memory may be uncommitted, so it needs its `OutgoingForward.gate`. */
 type GatedRecord = OutboxRecord & { readonly gate?: Acceptance | undefined }
 
-export class PeerQueue {
+export class PeerQueue implements Backlog {
   readonly #components: PeerQueueComponents
   readonly #outbox: Outbox
   readonly outbox: Readonly<Pick<Outbox, 'count' | 'byteCount' | 'publishers' | 'readOf'>>
@@ -60,8 +69,12 @@ export class PeerQueue {
   /** True while all publications go through the outbox. */
   isDurable: boolean
   #isOffline = false
-  /** True if publishers should wait. To avoid flapping, it stays true until the queue is under half full or the peer is offline. */
+  /** Runs while an offline peer is expected back from a planned restart. */
+  #restartTimer: Timer | undefined
+  /** True if publishers should wait. */
   isFull = false
+  /** To avoid flapping, this stays true until the queue is under half of its limits, or begins to drop messages. */
+  #isAtLimit = false
   #isReading = false
   #isStopped = false
   /** Arrival time of the latest ACCEPT or RESUME. `abandon` clears it, so that the entries it releases record no latency. */
@@ -78,6 +91,34 @@ export class PeerQueue {
     this.outbox = this.#outbox = outbox
     this.#onRefilled = onRefilled
     this.isDurable = outbox.count > 0
+    this.#watchIfLarge()
+  }
+
+  get backlogName(): string {
+    return `the outbox for ${this.#components.nodeId}`
+  }
+
+  get backlogBytes(): number {
+    return this.#outbox.byteCount
+  }
+
+  get shareBytes(): number {
+    const { diskShare, limits } = this.#components
+    return limits.outboxBytesMax < Infinity ? Infinity : diskShare.bytesMax(diskShare.floors.outboxBytes)
+  }
+
+  releasePublishers(): void {
+    if (this.isFull && !this.#isStopped) this.#useFreedSpace()
+  }
+
+  #watchIfLarge(): void {
+    const { diskShare } = this.#components
+    if (this.#outbox.byteCount >= diskShare.largeBytes) diskShare.watch(this)
+  }
+
+  /** True if publishers do not wait at the operator's limits, because the peer may be offline for long. */
+  get #dropsAtLimit(): boolean {
+    return this.#isOffline && this.#restartTimer === undefined
   }
 
   /** Unaccepted publications, in memory or on disk. */
@@ -96,7 +137,7 @@ export class PeerQueue {
   }
 
   /**
-   * Queues a publication, or drops it if the peer is offline and its outbox is full. `attempt` counts earlier dispatches; `publisher` is the
+   * Queues a publication, or drops it if the peer is offline and its outbox is at a limit. `attempt` counts earlier dispatches; `publisher` is the
    * client whose message order must be kept.
    */
   add(
@@ -110,7 +151,7 @@ export class PeerQueue {
       this.#outgoing.add(frame, expiresAtMs, acceptance, this.#components.clock.now(), attempt, publisher)
     } else if (this.#held.length === 0 && this.#outgoing.firstUnstored === undefined && this.#fits(frame)) {
       this.#store({ frame, expiresAtMs, acceptance, publisher })
-    } else if (this.#isOffline) {
+    } else if (this.#dropsAtLimit) {
       this.#components.stats.outboxDropped++
       this.#added--
     } else {
@@ -186,22 +227,35 @@ export class PeerQueue {
 
   /**
    * Marks the node as offline or back. While it is offline, publishers do not wait for it: the in-memory window is stored even if it
-   * exceeds the outbox's limits, and other publications are dropped if there is no space for them.
+   * exceeds the outbox's limits, and other publications are dropped at those limits. If `isPlanned`, the drops begin after
+   * `restartGraceMs`.
    */
-  setOffline(isOffline: boolean): void {
+  setOffline(isOffline: boolean, isPlanned = false): void {
     this.#isOffline = isOffline
+    this.#restartTimer?.cancel()
+    this.#restartTimer = undefined
     if (!isOffline) {
       this.#leaveDurable()
       return
     }
     this.isDurable = true
     this.#storeWaiting()
+    const { clock, limits } = this.#components
+    if (isPlanned && limits.restartGraceMs !== undefined) {
+      this.#restartTimer = clock.schedule(limits.restartGraceMs, () => {
+        this.setOffline(true)
+        this.#onRefilled()
+      })
+    } else this.#dropHeld()
+    this.#updateFull()
+  }
+
+  #dropHeld(): void {
     const held = this.#held
     this.#held = []
     for (const { acceptance } of held) acceptance?.settle()
     this.#components.stats.outboxDropped += held.length
     this.#added -= held.length
-    this.#updateFull()
   }
 
   /**
@@ -225,6 +279,7 @@ export class PeerQueue {
   /** Stops reading the outbox, because the local store is about to close. */
   stop(): void {
     this.#isStopped = true
+    this.#restartTimer?.cancel()
   }
 
   /** True while `onCommitted` must be called. */
@@ -336,6 +391,7 @@ export class PeerQueue {
   #store(held: Held): void {
     const { expiresAtMs, acceptance, publisher } = held
     const frame = storedForm(held.frame)
+    this.#watchIfLarge()
     const sequence = this.#outbox.add(frame, expiresAtMs, publisher)
     acceptance?.requireCommitted(sequence)
     this.#components.stats.stored++
@@ -384,16 +440,19 @@ export class PeerQueue {
   }
 
   #updateFull(): void {
-    if (this.#isOffline) {
-      this.isFull = false
-      return
-    }
+    this.#isAtLimit = !this.#dropsAtLimit && this.#exceedsLimits()
+    const isAtShare = this.isDurable && this.backlogBytes >= this.shareBytes
+    if (isAtShare) this.#watchIfLarge()
+    this.isFull = this.#isAtLimit || (isAtShare && !this.#components.diskShare.refuses(this))
+  }
+
+  #exceedsLimits(): boolean {
     const { outboxMessagesMax, outboxBytesMax } = this.#components.limits
     const { count, byteCount: bytes } = this.isDurable ? this.#outbox : this.#outgoing
     const countMax = this.isDurable ? outboxMessagesMax : limits.forwardUnacceptedMax
     const bytesMax = this.isDurable ? outboxBytesMax : limits.peerQueueBytesMax
     const isOver = count >= countMax || bytes >= bytesMax || this.#held.length > 0
-    this.isFull = isOver || (this.isFull && (count * 2 >= countMax || bytes * 2 >= bytesMax))
+    return isOver || (this.#isAtLimit && (count * 2 >= countMax || bytes * 2 >= bytesMax))
   }
 }
 

@@ -14,6 +14,8 @@ import { bytesPerRetained, RETAINED_HOLDERS } from './retained-load.ts'
 /** Limits are set this far above the estimate, because clients and topics are not spread evenly. */
 const HEADROOM = 1.25
 /** Assumed size of a will in etcd, and of the topic and headers that accompany a payload. */
+/** A single backlog stops at a fifth of the free space (PROTOCOL 1.17). */
+const DISK_PER_BACKLOG = 5
 const SMALL_RECORD_BYTES = 256
 /** A process keeps at most this many file descriptors for itself. */
 const RESERVED_FILES = 4096
@@ -81,10 +83,12 @@ export function openFilesNeeded(plan: CapacityPlan): number {
   return withHeadroom(connectionsPerWorker(plan) + RESERVED_FILES)
 }
 
-/** Returns the `maxBytes` for each durable queue, which is a property of the queue instead of a setting. */
-export function queueBytesNeeded({ asked }: CapacityPlan): number {
+/** Returns the free disk space at which the share of the disk holds a durable queue's backlog. */
+export function queueDiskBytesNeeded({ asked }: CapacityPlan): number {
   return withHeadroom(
-    (asked.durableWaiting / asked.durableQueues) * (asked.messageBytes + SMALL_RECORD_BYTES),
+    DISK_PER_BACKLOG *
+      (asked.durableWaiting / asked.durableQueues) *
+      (asked.messageBytes + SMALL_RECORD_BYTES),
   )
 }
 
@@ -110,7 +114,6 @@ function demandsOf(plan: CapacityPlan): Demand[] {
   const retainedBytes = retained * bytesPerRetained({ ...workload, nodes: holders }, workersPerIndex(plan))
   const retainedPayloadMax = retained === 0 ? 0 : Math.max(asked.retainedSmallBytes, asked.retainedLargeBytes)
   const packetBytes = Math.max(asked.messageBytes, retainedPayloadMax + SMALL_RECORD_BYTES)
-  const queueBytes = asked.queuedMessages * (asked.messageBytes + SMALL_RECORD_BYTES)
   const storedWills = asked.nodes === 1 ? 0 : connections * devices.willShare * (1 - asked.persistentShare)
   return [
     { key: 'mqtt.connectionsMax', default: 1_000_000, max: 10_000_000, use: connections },
@@ -123,7 +126,6 @@ function demandsOf(plan: CapacityPlan): Demand[] {
     },
     { key: 'retained.messagesMax', default: 1_000_000, max: 100_000_000, use: retained },
     { key: 'retained.bytesMax', default: 2 ** 30, max: 2 ** 40, use: retainedBytes },
-    { key: 'queues.sessionBytesMax', default: 2 ** 24, max: 2 ** 40, use: queueBytes },
   ]
 }
 

@@ -7,7 +7,7 @@ import type { ReconnectProfile } from './coordination-load.ts'
 import { SYSTEM_SHARE, type Machine } from './machine.ts'
 import { CPU_MARGIN, cpuUses } from './node-cpu.ts'
 import { largestUse } from './profile-load.ts'
-import { etcdQuotaNeeded, openFilesNeeded, queueBytesNeeded } from './required-settings.ts'
+import { etcdQuotaNeeded, openFilesNeeded, queueDiskBytesNeeded } from './required-settings.ts'
 import { amountText, kindOf, loadOf, resourceTitle, type Load, type Resource } from './resources.ts'
 import { resized } from './sized-plan.ts'
 import { sizingOf, sustains, withFeasibleStorm } from './sizing.ts'
@@ -161,11 +161,15 @@ function usageTable({ asked }: CapacityPlan, { resources }: Load, { outcome, exc
 
 function settingsSection(plan: CapacityPlan, load: Load, { settingsYaml }: Verdict): Section {
   const quotaBytes = etcdQuotaNeeded(plan, load)
-  const queueBytes = queueBytesNeeded(plan)
+  const queueBytes = queueDiskBytesNeeded(plan)
   const sentences = [
     `Allow ${countText(openFilesNeeded(plan))} open files per process.`,
     ...(quotaBytes === 0 ? [] : [`Start an external etcd with --quota-backend-bytes=${quotaBytes}.`]),
-    ...(queueBytes === 0 ? [] : [`Give each durable queue a maxBytes of at least ${bytesText(queueBytes)}.`]),
+    ...(queueBytes === 0
+      ? []
+      : [
+          `For the backlog of a durable queue, give each machine at least ${bytesText(queueBytes)} of free disk space.`,
+        ]),
     settingsYaml === ''
       ? 'The default settings are sufficient.'
       : 'Merge this YAML into the existing configuration of every node:',

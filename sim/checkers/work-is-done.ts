@@ -111,7 +111,7 @@ function neverCompleted({ queues, routedMs, history }: QueueOutcome, mayDrop: bo
     if (acknowledgedMs === undefined) continue
     const payload = payloadOf(publisher, sequence)
     for (const queue of queues) {
-      if (mayDrop && queue.maxBytes < AMPLE_BYTES) continue
+      if (mayDrop && (queue.maxBytes ?? Infinity) < AMPLE_BYTES) continue
       if ((sends[0]?.atMs ?? 0) <= (routedMs.get(queue.name) ?? Infinity)) continue
       const filters = [...queue.filters, ...queueFeeds(queue.name)]
       if (!filters.some(filter => filterMatches(filter, topic)) || isOver(payload, queue)) continue

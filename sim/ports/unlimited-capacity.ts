@@ -8,5 +8,6 @@ export const unlimitedCapacity: Capacity = {
   isDiskDepleted: false,
   isReserveSpent: false,
   isExhausted: false,
+  usableDiskBytes: Infinity,
   shortage: undefined,
 }

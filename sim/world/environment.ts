@@ -5,6 +5,7 @@
  * Invariant: the seed determines everything. Each purpose has its own random generator, so extra draws for one purpose
  * do not shift the sequence of another.
  */
+import type { BacklogFloors } from '../../core/disk-share.ts'
 import type { SharedStrategy } from '../../routing/index/shared-tickets.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { CompileRules } from '../../core/ports/rules.ts'
@@ -63,11 +64,13 @@ export interface WorldOptions {
   readonly sharedStrategy?: SharedStrategy | undefined
   /** See `MqttOptions.queueBytesMax`. */
   readonly queueBytesMax?: number
+  /** See `BrokerOptions.backlogFloors`. */
+  readonly backlogFloors?: BacklogFloors | undefined
   readonly presenceEvents?: boolean
   readonly retained?: RetainedSettings
   /** See `MqttOptions.verificationStep`. */
   readonly verificationStep?: number | undefined
-  /** Default: more than any run needs. */
+  /** Default: no limit. */
   readonly outboxMessagesMax?: number | undefined
   /** As in `coordination.memberHorizonMs`. */
   readonly memberHorizonMs?: number | undefined
@@ -144,6 +147,7 @@ export abstract class Environment {
   readonly verificationStep: number | undefined
   readonly sharedStrategy: SharedStrategy | undefined
   readonly queueBytesMax: number | undefined
+  readonly backlogFloors: BacklogFloors | undefined
   readonly outboxMessagesMax: number | undefined
   readonly memberHorizonMs: number | undefined
   readonly onOwnerLost: WorldOptions['onOwnerLost']
@@ -182,6 +186,7 @@ export abstract class Environment {
     onOwnerLost,
     sharedStrategy,
     queueBytesMax,
+    backlogFloors,
     hasAtomicWrites,
     cluster = 'sim',
     clock = new VirtualClock(microtaskDrainer(), eventsMax),
@@ -199,6 +204,7 @@ export abstract class Environment {
     this.verificationStep = verificationStep
     this.sharedStrategy = sharedStrategy
     this.queueBytesMax = queueBytesMax
+    this.backlogFloors = backlogFloors
     this.outboxMessagesMax = outboxMessagesMax
     this.memberHorizonMs = memberHorizonMs
     this.onOwnerLost = onOwnerLost

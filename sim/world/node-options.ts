@@ -1,5 +1,7 @@
 import type { SharedStrategy } from '../../routing/index/shared-tickets.ts'
 import type { BrokerOptions } from '../../src/node/broker-ports.ts'
+import type { BacklogFloors } from '../../core/disk-share.ts'
+import { limits } from '../../core/limits.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { SubscriptionMode } from '../../core/ports/subscription-mode.ts'
 
@@ -36,13 +38,14 @@ interface NodeSettings {
   readonly onUnavailable: 'close' | 'refuse'
   readonly sharedStrategy?: SharedStrategy | undefined
   readonly queueBytesMax?: number | undefined
+  readonly backlogFloors?: BacklogFloors | undefined
   readonly alwaysRelays?: boolean
   readonly outboxMessagesMax?: number | undefined
   readonly memberHorizonMs?: number | undefined
   readonly onOwnerLost?: 'wait' | 'fresh' | undefined
 }
 
-/** Returns the options of a simulated broker. Its session queue and outbox limits are set high, so that no run loses messages to them. */
+/** Returns the options of a simulated broker. Unless the settings name a limit, its backlogs share the disk, as by default. */
 export function nodeOptions(
   nodeId: NodeId,
   {
@@ -54,8 +57,9 @@ export function nodeOptions(
     onUnavailable,
     alwaysRelays = false,
     sharedStrategy = 'round-robin',
-    queueBytesMax = 268_435_456,
-    outboxMessagesMax = 1_000_000,
+    queueBytesMax,
+    outboxMessagesMax = Infinity,
+    backlogFloors,
     memberHorizonMs,
     onOwnerLost = 'wait',
   }: NodeSettings,
@@ -88,7 +92,13 @@ export function nodeOptions(
       inlineBytesMax: 1024,
       sharedIndexMessagesMin: retained.isIndexShared === false ? undefined : 0,
     },
-    forwarding: { acceptTimeoutMs: 1000, outboxMessagesMax, outboxBytesMax: 268_435_456 },
+    forwarding: {
+      acceptTimeoutMs: 1000,
+      outboxMessagesMax,
+      outboxBytesMax: Infinity,
+      restartGraceMs: RESTART_GRACE_MS,
+    },
+    backlogFloors,
     mqtt: {
       keepAliveMax: 0,
       packetBytesMax: 1_048_576,
@@ -96,8 +106,9 @@ export function nodeOptions(
       receiveMax: 1024,
       connectionsMax: 1_000_000,
       expiryIntervalMax: Infinity,
-      queueMessagesMax: 1_000_000,
-      queueBytesMax,
+      queueMessagesMax: Infinity,
+      queueBytesMax: queueBytesMax ?? limits.unstoredSessionBytesMax,
+      sharesDisk: queueBytesMax === undefined,
       queueDrop: 'newest',
       queueWindow: 4, // small, so that queued messages are read back from disk
       inflightMax: 32,

@@ -7,6 +7,7 @@ export class SimCapacity implements Capacity {
   /** True once a fault has made the machine full. */
   hadShortage = false
   readonly isExhausted = false
+  usableDiskBytes = Infinity
 
   get lacksHeadroom(): boolean {
     return this.level !== 'ample'

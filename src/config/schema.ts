@@ -318,23 +318,23 @@ export const configSchema = z.strictObject({
       .optional()
       .describe('maximum messages queued per session, enforced like sessionBytesMax; no limit if unset'),
     sessionBytesMax: integer(1024, 2 ** 40)
-      .default(16_777_216)
+      .optional()
       .describe(
-        'maximum bytes queued per session. At the limit, publishers wait up to 10 s for a connected client to catch up (backpressure); further messages are dropped and counted. Long queues are kept mostly on disk, except for sessions that end with their connection',
+        'maximum bytes queued per session. At the limit, publishers wait up to 10 s for a connected client to catch up (backpressure); further messages are dropped and counted. If unset, a persistent session may grow to its share of the disk, and any other client is disconnected at 16 MiB',
       ),
     sessionDrop: z
       .enum(['newest', 'oldest'])
       .default('newest')
       .describe('which message to drop when a session’s queue is full'),
     outboxMessagesMax: integer(1, 100_000_000)
-      .default(1_000_000)
+      .optional()
       .describe(
-        'maximum messages in the on-disk outbox for one lagging or offline node. At the limit, publishers wait for a lagging node, and messages for an offline node are dropped and counted; grapevine nodes forget discards the outbox of a node that will not return',
+        'maximum messages in the on-disk outbox for one lagging or offline node; no limit if unset. At the limit, publishers wait for a node that is lagging or in a planned restart, and messages for any other offline node are dropped and counted',
       ),
     outboxBytesMax: integer(limits.peerFrameBytesMax, 2 ** 40)
-      .default(268_435_456)
+      .optional()
       .describe(
-        'maximum bytes in the on-disk outbox for one lagging or offline node, enforced like outboxMessagesMax',
+        'maximum bytes in the on-disk outbox for one lagging or offline node, enforced like outboxMessagesMax. If unset, the outbox may grow to its share of the disk, and then refuses publishers; grapevine nodes forget discards the outbox of a node that will not return',
       ),
   }),
   retained: section({

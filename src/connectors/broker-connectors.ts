@@ -86,7 +86,8 @@ export class BrokerConnectors implements ConnectorControl, Feature {
     return [...this.#partitions].flatMap(([name, running]): ConnectorStatus | [] => {
       const queue = this.#queues.statusOf(name)
       if (queue === undefined) return []
-      const { maxBytes = 0 } = this.#queues.records.parts.get(name) ?? {}
+      const declaration = this.#queues.records.parts.get(name)
+      const maxBytes = declaration === undefined ? 0 : this.#queues.bytesMaxOf(declaration)
       const idle = { ...STOPPED, imported: 0, importsDropped: 0, queue, maxBytes }
       if (running === undefined) return idle
       if (running instanceof DelayScheduler) {

@@ -23,6 +23,8 @@ export const WARNING_KINDS = {
   'fence-needed': critical('GrapevineFenceNeeded', 'all-nodes-restart-on-copied-data-directories'),
   'disk-stalled': critical('GrapevineDiskStalled', 'a-disk-does-not-respond'),
   shortage: critical('GrapevineNoRoom', 'a-node-is-low-on-memory-or-disk-space'),
+  'backlog-full': critical('GrapevineBacklogFull', 'a-backlog-is-reaching-its-share-of-the-disk'),
+  'backlog-growing': warning('GrapevineBacklogGrowing', 'a-backlog-is-reaching-its-share-of-the-disk'),
   failover: warning('GrapevineStandsIn', 'a-node-is-permanently-lost-and-fails-over'),
   'node-failed-over': warning('GrapevineNodeFailedOver', 'a-node-is-permanently-lost-and-fails-over'),
   'crash-loop': warning('GrapevineNodeCrashLooping', 'a-node-keeps-crashing'),

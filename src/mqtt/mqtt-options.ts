@@ -33,6 +33,11 @@ export interface MqttOptions {
   /** Limit on the messages in a client's queue; Infinity means none. It may be exceeded during backpressure (`SlowSubscribers`). */
   readonly queueMessagesMax: number
   readonly queueBytesMax: number
+  /**
+   * True if the operator has set no limit in bytes. A stored session may then grow to its share of the disk, and `queueBytesMax` limits
+   * only what waits in memory.
+   */
+  readonly sharesDisk?: boolean
   /** Messages, and KiB, that wait in memory for a journaled session before later ones stay on disk only; see `DeliveryQueue.window`. */
   readonly queueWindow: number
   /** Which message a full session queue drops: the incoming one or the oldest waiting one. If none is waiting, it is the incoming one. */

@@ -5,6 +5,7 @@ import type { BasePorts } from '../../core/ports/base-ports.ts'
 import type { AccessPolicy } from '../../core/ports/access-policy.ts'
 import type { Admission } from '../../core/ports/admission.ts'
 import type { CoordinationStoreStatus } from '../../core/ports/coordination-store.ts'
+import type { DiskShare } from '../../core/disk-share.ts'
 import type { ClientId } from '../../core/ids.ts'
 import type { Capacity } from '../../core/ports/capacity.ts'
 import type {
@@ -53,6 +54,7 @@ export interface NodeServices extends BasePorts {
   readonly room: Capacity
   /** The latest known size of the coordination store. */
   readonly storeSize?: { readonly status: CoordinationStoreStatus | undefined }
+  readonly diskShare: DiskShare
   readonly admission?: Pick<Admission, 'admitsConnect' | 'paceClose' | 'isBusy'> | undefined
   readonly ownership: SessionOwnership
   readonly journal: SessionJournal

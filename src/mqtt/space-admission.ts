@@ -1,6 +1,6 @@
 /**
- * Decides which new messages a node refuses while it or a peer is low on disk or memory (PROTOCOL 1.7). The decision precedes routing, so
- * a refused message reaches no subscriber, and an admitted one is stored for all of them.
+ * Decides which new messages a node refuses while it or a peer is low on disk or memory (PROTOCOL 1.7), or a backlog is at its share (1.17).
+ * The decision precedes routing, so a refused message reaches no subscriber, and an admitted one is stored for all of them.
  */
 import { ThrottledLog } from '../../core/logging/throttled-log.ts'
 import type { LogFields } from '../../core/ports/logger.ts'
@@ -13,7 +13,7 @@ import { loggedName } from './client-warning.ts'
 
 export interface AdmissionServices extends Pick<
   MqttServices,
-  'clock' | 'index' | 'logger' | 'room' | 'router' | 'stats'
+  'clock' | 'diskShare' | 'index' | 'logger' | 'room' | 'router' | 'stats'
 > {
   readonly retained: RetainedMessages
 }
@@ -22,6 +22,7 @@ export class SpaceAdmission {
   readonly #services: AdmissionServices
   readonly #log: ThrottledLog
   readonly #peerLog: ThrottledLog
+  readonly #shareLog: ThrottledLog
 
   constructor(services: AdmissionServices) {
     const { clock, logger, room } = services
@@ -34,9 +35,15 @@ export class SpaceAdmission {
         count,
       }),
     )
+    this.#shareLog = new ThrottledLog(clock, (topic, count) =>
+      logger.warn(
+        'refusing messages for a queue, connector or outbox that is at its share of the disk; grapevine status names it',
+        { event: 'backlog.refusing', topic: loggedName(topic), count },
+      ),
+    )
     this.#peerLog = new ThrottledLog(clock, (peer, count) =>
       logger.warn(
-        'refusing messages for offline clients or queues of a member that is out of disk space or memory',
+        'refusing messages for offline clients or queues of a member that is out of disk space or memory, or whose queue is at its share of the disk',
         {
           event: 'member.no-space',
           peer,
@@ -48,14 +55,15 @@ export class SpaceAdmission {
 
   /** True if this node or a subscriber's node has no space for the message. Counts and logs that. */
   refuses({ source }: PublishOrigin, message: Publication): boolean {
-    const { room, router, stats } = this.#services
+    const { room, diskShare, router, stats } = this.#services
     if (message.qos === 0 || source.usesReserve === true) return false
     const peer = router.peerWithoutSpace(message)
-    const lacksSpace = peer !== undefined || (room.isFull && this.#needsSpace(message))
+    const isAtShare = diskShare.isRefusing && router.reachesFullBacklog(message)
+    const lacksSpace = peer !== undefined || isAtShare || (room.isFull && this.#needsSpace(message))
     if (!lacksSpace || freesSpace(message)) return false
     stats.publishesNoSpace++
-    if (peer === undefined) this.#log.note(message.topic)
-    else this.#peerLog.note(peer)
+    if (peer !== undefined) this.#peerLog.note(peer)
+    else (isAtShare ? this.#shareLog : this.#log).note(message.topic)
     return true
   }
 

@@ -266,7 +266,11 @@ export class BrokerNode implements NodeStatusSource {
   }
 
   healthReport(): HealthReport {
-    const findings = [...brokerFindings(this.#ports, this.coordinator), ...this.#meshPeers.findings()]
+    const findings = [
+      ...brokerFindings(this.#ports, this.coordinator),
+      ...this.#meshPeers.findings(),
+      ...this.features.backlogs.warnings.findings(),
+    ]
     return reportOf(this.clusterStatus(), this.readiness(), findings)
   }
 

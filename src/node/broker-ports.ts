@@ -1,3 +1,4 @@
+import type { BacklogFloors } from '../../core/disk-share.ts'
 import type { StoreSizeReader } from '../../coordination/store/store-size.ts'
 import type { CoordinatorOptions } from '../../coordination/coordinator-options.ts'
 import type { NodeLeaseOptions } from '../../coordination/members/node-lease.ts'
@@ -126,6 +127,8 @@ export interface BrokerOptions {
     readonly sharedStrategy: SharedStrategy
   }
   readonly forwarding: OutboxLimits
+  /** Replaces `BACKLOG_FLOORS`. Only the simulator and tests set it. */
+  readonly backlogFloors?: BacklogFloors | undefined
   /** The rules to store if the cluster has never had any. */
   readonly rules?: readonly RuleDefinition[]
   /** Durable queues to declare at startup, including those of connectors. */

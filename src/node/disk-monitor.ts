@@ -49,6 +49,10 @@ export class DiskMonitor {
     this.#onFullChanged = onFullChanged
   }
 
+  get usableBytes(): number {
+    return Math.max(0, (this.freeBytes ?? 0) - this.#freeBytesMin)
+  }
+
   get shortage(): string | undefined {
     if (!this.isFull) return undefined
     return `the disk has ${mibText(this.freeBytes ?? 0)} left, storage.freeBytesMin is ${mibText(this.#freeBytesMin)}: free up disk space`

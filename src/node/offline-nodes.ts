@@ -70,8 +70,8 @@ export class OfflineNodes {
     for (const nodeId of unknown) {
       if (this.#reported.has(nodeId)) continue
       this.#context.logger.warn(
-        `node ${nodeId} is offline and its subscriptions are unknown: all QoS 1 and 2 messages are spooled for it, up to ` +
-          `queues.outboxMessagesMax and outboxBytesMax; if it will never return, run: grapevine nodes forget ${nodeId}`,
+        `node ${nodeId} is offline and its subscriptions are unknown: all QoS 1 and 2 messages are spooled for it, and refused ` +
+          `once its outbox is at its share of the disk; if it will never return, run: grapevine nodes forget ${nodeId}`,
         { event: 'interest.unknown', nodeId },
       )
     }

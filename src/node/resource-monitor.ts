@@ -66,6 +66,10 @@ export class ResourceMonitor implements Capacity {
     return this.#disk.lacksHeadroom || this.#memory.lacksHeadroom
   }
 
+  get usableDiskBytes(): number {
+    return this.#disk.usableBytes
+  }
+
   noteStored(): void {
     this.#memory.noteUse()
   }

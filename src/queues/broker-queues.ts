@@ -28,7 +28,7 @@ import { within } from '../../core/promises.ts'
 import type { Publication } from '../../core/publication.ts'
 import { isDelay, SECOND_DELAY_CONNECTOR } from '../../core/queues/delay-queue.ts'
 import { queueClientId, queueNameOf, queuePrefix } from '../../core/queues/queue-names.ts'
-import { partitionRoute, sumCounters } from '../../core/queues/queue-partitions.ts'
+import { partitionBytesMax, partitionRoute, sumCounters } from '../../core/queues/queue-partitions.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import type { MqttServices } from '../mqtt/mqtt-services.ts'
 import type { MqttBroker } from '../mqtt/mqtt-broker.ts'
@@ -45,6 +45,7 @@ import { QueueResizer, type ResizerPorts } from './placement/queue-resizer.ts'
 import { perQueueMetrics } from './per-queue-metrics.ts'
 import { queueMetrics } from './queue-metrics.ts'
 import { updatedDeclaration } from './queue-update.ts'
+import { QueueUsage } from './queue-usage.ts'
 import { partitionBalancer } from './placement/partition-balancer.ts'
 import { reclaimCheck } from './placement/reclaim-watch.ts'
 import { sources, type PublishSource } from '../mqtt/publish-origin.ts'
@@ -60,6 +61,7 @@ interface QueuePorts extends CoordinationContext {
   /** The MQTT core calls the queues, so it is built after them. */
   readonly mqtt: () => MqttBroker
   readonly barrier: MqttServices['barrier']
+  readonly diskShare: MqttServices['diskShare']
   readonly configured: readonly QueueOptions[]
   readonly routing: Pick<ResizerPorts, 'router' | 'local' | 'forwarder' | 'offlineIncarnations'> & {
     readonly remote: RemoteIndex
@@ -77,6 +79,7 @@ export class BrokerQueues implements QueueControl, Feature {
   /** Called when a partition opens here or is updated, and without a dispatcher when it closes other than by `stop`. */
   onPartitionChanged: (name: string, dispatcher: QueueDispatcher | undefined) => void = () => undefined
   readonly #ports: QueuePorts
+  readonly #usage: QueueUsage
   #owned: OwnedQueues | undefined
   #resizer: QueueResizer | undefined
   #checkTimer: Timer | undefined
@@ -118,7 +121,9 @@ export class BrokerQueues implements QueueControl, Feature {
       partsOf: name => this.records.partsOf(name),
       mayMissResize: () => this.records.isReloading || !coordinator.mayAcknowledge(),
     })
+    this.#usage = new QueueUsage(this.records)
     this.clients = new ClientQueues({
+      usage: this.#usage,
       declarations: this.records,
       connector: this.connector,
       epoch: () => coordinator.epoch.current,
@@ -232,6 +237,7 @@ export class BrokerQueues implements QueueControl, Feature {
       this.#declareMissing()
       this.#resizer?.check()
       checkReclaims()
+      this.#usage.store()
       if (!mqtt.sessions.isDraining) rebalance()
     })
     this.#declareMissing()
@@ -281,7 +287,11 @@ export class BrokerQueues implements QueueControl, Feature {
       () => this.here(),
       () => this.#owned?.totals ?? sumCounters([]),
     )
-    return [...totals, ...perQueueMetrics(this.declared(), this.here())]
+    return [...totals, ...perQueueMetrics(this.declared(), this.here(), queue => this.bytesMaxOf(queue))]
+  }
+
+  bytesMaxOf(declaration: QueueDeclaration): number {
+    return partitionBytesMax(declaration, this.#ports.diskShare)
   }
 
   declared(): readonly QueueDeclaration[] {

@@ -1,6 +1,6 @@
 import { metricBuilders } from '../../core/metric-builders.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
-import type { QueueDeclaration, QueueStatus } from '../../core/ports/queues.ts'
+import type { QueueControl, QueueDeclaration, QueueStatus } from '../../core/ports/queues.ts'
 import { unconsumedQueues } from '../../core/queues/unconsumed.ts'
 
 const { gauge } = metricBuilders('queue_')
@@ -23,6 +23,7 @@ interface LocalQueue {
 export function perQueueMetrics(
   declared: readonly QueueDeclaration[],
   here: readonly QueueStatus[],
+  bytesMaxOf: QueueControl['bytesMaxOf'],
 ): Metric[] {
   const unconsumed = unconsumedQueues(declared, here)
   const byName = Map.groupBy(here, ({ name }) => name)
@@ -34,7 +35,7 @@ export function perQueueMetrics(
   })
   queues.sort((a, b) => Number(b.isUnconsumed) - Number(a.isUnconsumed) || b.oldestMs - a.oldestMs)
   return [
-    ...queues.slice(0, LABELLED_QUEUES_MAX).flatMap(metricsOf),
+    ...queues.slice(0, LABELLED_QUEUES_MAX).flatMap(queue => metricsOf(queue, bytesMaxOf(queue.declaration))),
     gauge(
       'series_omitted',
       `Queues on this node that have no series with the label \`queue\`, because only ${LABELLED_QUEUES_MAX} get them.`,
@@ -43,13 +44,16 @@ export function perQueueMetrics(
   ]
 }
 
-function metricsOf({ declaration, partitions, isUnconsumed, oldestMs }: LocalQueue): Metric[] {
+function metricsOf(
+  { declaration, partitions, isUnconsumed, oldestMs }: LocalQueue,
+  bytesMax: number,
+): Metric[] {
   const metric = (name: string, value: number, help: string): Metric =>
     gauge(name, help, () => value, { queue: declaration.name })
   const sum = (field: 'messages' | 'bytes'): number =>
     partitions.reduce((total, partition) => total + partition[field], 0)
   const max = (of: (partition: QueueStatus) => number): number => Math.max(...partitions.map(of))
-  const partitionBytesMax = declaration.maxBytes / (declaration.partitions ?? 1)
+  const partitionBytesMax = bytesMax / (declaration.partitions ?? 1)
   return [
     metric(
       'backlog_messages',
@@ -60,7 +64,7 @@ function metricsOf({ declaration, partitions, isUnconsumed, oldestMs }: LocalQue
     metric(
       'fill_ratio',
       max(({ bytes }) => bytes) / partitionBytesMax,
-      'Size of the queue’s fullest partition on this node, relative to its share of maxBytes. At 1, messages are dropped or refused.',
+      'Size of the queue’s fullest partition on this node, relative to its part of maxBytes, or of the queue’s share of the disk. At 1, messages are dropped or refused.',
     ),
     metric('oldest_seconds', oldestMs / 1000, 'Age of the queue’s oldest message on this node.'),
     metric(

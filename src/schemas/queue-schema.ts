@@ -29,8 +29,10 @@ export const queueOptions = {
     .default([])
     .describe('topic filters whose messages are stored in the queue'),
   maxBytes: integer(1024, 2 ** 50)
-    .default(1_073_741_824)
-    .describe('maximum size of unacknowledged messages; beyond it the oldest are dropped and counted'),
+    .optional()
+    .describe(
+      'maximum size of unacknowledged messages; beyond it the oldest are dropped and counted. If unset, the queue may grow to its share of the disk, and then refuses publishers',
+    ),
   maxAgeMs: integer(1000, 2 ** 50)
     .optional()
     .describe('older messages are discarded (default: no limit)'),

@@ -527,6 +527,7 @@ const connector = { name: 'x', type: 'http', filters: [], partitions: 1, maxByte
 const noQueues: QueueControl = {
   declared: () => [{ ...connectorQueue(connector), id: 'id' }],
   here: () => [emptyQueue],
+  bytesMaxOf: () => connector.maxBytes,
   declare: () => Promise.resolve('full'),
   update: () => Promise.resolve('unknown'),
   resize: () => Promise.resolve('unknown'),

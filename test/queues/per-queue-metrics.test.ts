@@ -10,8 +10,8 @@ const partition = (name: string, consumers: object[], status: object = {}) =>
   ({ name, consumers, messages: 1, bytes: 10, oldestMs: 1000, ...status }) as unknown as QueueStatus
 
 /** Returns the values of one metric by queue name. */
-function valuesOf(name: string, ...input: Parameters<typeof perQueueMetrics>): Record<string, unknown> {
-  const metrics = perQueueMetrics(...input).filter(metric => metric.name === name)
+function valuesOf(name: string, declared: QueueDeclaration[], here: QueueStatus[]): Record<string, unknown> {
+  const metrics = perQueueMetrics(declared, here, () => 100).filter(metric => metric.name === name)
   return Object.fromEntries(metrics.map(metric => [metric.labels?.['queue'] ?? '', metric.read()]))
 }
 

@@ -1,3 +1,4 @@
+import { DiskShare } from '../../core/disk-share.ts'
 import assert from 'node:assert/strict'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import type { Delivery, QueueDeclaration } from '../../core/ports/queues.ts'
@@ -32,6 +33,7 @@ function openQueue(name: string, options: Partial<QueueDeclaration> = {}) {
     timeline,
     journal,
     room,
+    diskShare: new DiskShare(clock),
     scheduler,
     random: new SeededRandom(1),
     slow: { onQueueShrunk: () => undefined },
@@ -150,9 +152,9 @@ describe('QueueSession', () => {
   })
 
   it('counts the messages that it drops to make room for a migration tail', () => {
-    const { clock, journal, room, broker } = new MqttHarness()
+    const { clock, journal, room, diskShare, broker } = new MqttHarness()
     const slow = { mayExceed: () => false, dropped: () => undefined }
-    const services = { clock, journal, room, slow, stats: broker.stats, options: defaultOptions }
+    const services = { clock, journal, room, diskShare, slow, stats: broker.stats, options: defaultOptions }
     const declarations = { parts: new Map([['jobs', { name: 'jobs', maxBytes: 25_000 }]]) }
     const token = { epoch: 1, revision: 1 }
     const session = new QueueSession(

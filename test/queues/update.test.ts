@@ -126,7 +126,7 @@ describe('updating a durable queue on two real nodes', function () {
       [{ deadLetters: '' }, 400, /deadLetters/],
       [{ filters: ['a/#/b'] }, 400, /topic filter/],
       [{ maxAgeMs: 0 }, 400, /maxAgeMs/],
-      [{ maxBytes: null }, 400, /maxBytes/],
+      [{ maxBytes: 1 }, 400, /maxBytes/],
       [{ id: 'other' }, 400, /BAD_REQUEST/],
     ] as const) {
       const response = await update('d', { attemptsMax: 9, ...changes })

@@ -1,3 +1,4 @@
+import { DiskShare } from '../../core/disk-share.ts'
 import assert from 'node:assert/strict'
 import type { IConnectPacket, Packet } from 'mqtt-packet'
 import { HandoffOwner } from '../../coordination/transfer/handoff-owner.ts'
@@ -110,6 +111,7 @@ export class MigrationNode {
     const random = new SeededRandom(incarnation)
     const tickets = new SharedTickets('round-robin', random)
     this.local = new LocalRouter(index, this.journal, new StoreSeenJournal(writer), tickets)
+    const diskShare = new DiskShare(clock)
     this.gate = new ForwardGate(this.transport, clock)
     this.forwarder = new PeerForwarder(
       {
@@ -123,6 +125,7 @@ export class MigrationNode {
         timeline,
         logger: silentLogger,
         room: unlimitedCapacity,
+        diskShare,
       },
       { acceptTimeoutMs: ACCEPT_TIMEOUT_MS, outboxMessagesMax: 100_000, outboxBytesMax: 1024 ** 3 },
     )
@@ -161,6 +164,7 @@ export class MigrationNode {
         random: new SeededRandom(incarnation + 1),
         logger: silentLogger,
         room: unlimitedCapacity,
+        diskShare,
         journal: this.journal,
         retainedJournal: new StoreRetainedJournal(writer),
         retainedPayloads: payloadsHere,

@@ -38,7 +38,8 @@ export const queuesCommand = defineCommand({
       })
       .option('max-bytes', {
         ...TEXT,
-        describe: 'size limit, such as 10GB, above which the oldest messages are dropped',
+        describe:
+          'size limit, such as 10GB, above which the oldest messages are dropped; --no-max-bytes restores the default, a share of the disk',
       })
       .option('max-age-ms', {
         ...TEXT,

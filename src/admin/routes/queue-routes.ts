@@ -62,7 +62,8 @@ export function addQueueRoutes(api: AdminApi, { source, queues }: NodePorts): vo
    */
   const whenRouted = async (name: string, ask: AskMembers, ifDeleted: keyof typeof REFUSALS) => {
     for (const endMs = performance.now() + ROUTED_TIMEOUT_MS; ; await delay(POLL_MS)) {
-      const view = viewOf(find(name) ?? fail(ifDeleted), (await survey(ask)).statuses)
+      const declaration = find(name) ?? fail(ifDeleted)
+      const view = viewOf(declaration, (await survey(ask)).statuses, queues.bytesMaxOf(declaration))
       if (view.status?.isRouted === true || performance.now() >= endMs) return view
     }
   }
@@ -75,7 +76,7 @@ export function addQueueRoutes(api: AdminApi, { source, queues }: NodePorts): vo
     here: () => ({ queues: queues.here() }),
     async list(_, { ask }) {
       const { statuses, unresponsive } = await survey(ask)
-      const views = queues.declared().map(queue => viewOf(queue, statuses))
+      const views = queues.declared().map(queue => viewOf(queue, statuses, queues.bytesMaxOf(queue)))
       return { queues: views, ...(unresponsive.length > 0 && { unresponsive }) }
     },
     async create(queue, { ask }) {
@@ -93,7 +94,7 @@ export function addQueueRoutes(api: AdminApi, { source, queues }: NodePorts): vo
       if (error !== undefined) refuseIssues(error.issues)
       const declaration = find(name) ?? fail('undeclared')
       if (changes.maxBytes !== undefined && force !== true) {
-        const overflow = overflowOf(declaration, changes.maxBytes, await statusOf(name, ask))
+        const overflow = overflowOf(declaration, changes.maxBytes ?? undefined, await statusOf(name, ask))
         const advice =
           'try again later, or use --force ("force": true) to drop the oldest messages that do not fit'
         if (overflow !== undefined) refuse('QUEUE_TOO_LARGE', `${overflow}; ${advice}`)

@@ -68,11 +68,11 @@ export function unreportedPartitions(declaration: QueueDeclaration, status: Queu
 /** Explains why `maxBytes` could drop stored messages. Returns undefined if the limit is not lowered or all partitions are known to fit. */
 export function overflowOf(
   declaration: QueueDeclaration,
-  maxBytes: number,
+  maxBytes: number | undefined,
   status: { readonly partitions: readonly Pick<Partition, 'partition' | 'bytes'>[] } | undefined,
 ): string | undefined {
-  if (maxBytes >= declaration.maxBytes) return undefined
-  for (const { part, maxBytes: share } of partsOf({ ...declaration, maxBytes })) {
+  if (maxBytes === undefined || maxBytes >= (declaration.maxBytes ?? Infinity)) return undefined
+  for (const { part, maxBytes: share = maxBytes } of partsOf({ ...declaration, maxBytes })) {
     const name = part === undefined ? 'the queue' : `partition ${part.label}`
     const bytes = status?.partitions.find(({ partition }) => partition === part?.label)?.bytes
     if (bytes === undefined) return `the size of ${name} is unknown, because its owner is unreachable`
@@ -84,15 +84,17 @@ export function overflowOf(
 export function viewOf(
   declaration: QueueDeclaration,
   statuses: ReadonlyMap<string, NonNullable<QueueView['status']>>,
+  maxBytes: number,
 ): QueueView {
-  const { name, filters, maxBytes, maxAgeMs, inflightMax, ackTimeoutMs, attemptsMax, deliveriesMax } =
-    declaration
+  const { name, filters, maxAgeMs, inflightMax, ackTimeoutMs, attemptsMax, deliveriesMax } = declaration
   const { deadLetters, ordered = false, ackTopics = false, partitions = 1 } = declaration
   const status = statuses.get(name)
   const hasAllPartitions = status?.partitions.length === partsOf(declaration).length
   return {
     ...{ name, filters: [...filters], maxBytes, maxAgeMs, inflightMax, ackTimeoutMs, attemptsMax },
     ...{ deliveriesMax, deadLetters, ordered, ackTopics, partitions },
+    ...(declaration.maxBytes === undefined && { sharesDisk: true }),
+    ...(declaration.usage && { usage: declaration.usage }),
     ...(declaration.connector && { isConnector: true }),
     status: status === undefined ? null : { ...status, isRouted: status.isRouted && hasAllPartitions },
   }

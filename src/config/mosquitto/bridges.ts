@@ -116,7 +116,7 @@ class BridgeConverter {
     if (isExporting && !isLocalClean)
       this.notes.push([
         this.#at,
-        'unsent messages are limited by maxBytes (1 GiB), not by max_queued_messages',
+        'unsent messages are limited by the bridge’s share of the disk, not by max_queued_messages',
       ])
     for (const option of this.#options.values())
       this.notes.push([option, 'ignored; Grapevine has no such setting'])

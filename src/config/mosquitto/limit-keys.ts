@@ -53,19 +53,9 @@ export function setLimits(
         break
       case 'max_queued_messages':
         if (value > 0) clamp(directive, 'queues.sessionMessagesMax', value, 1, 10_000_000)
-        if (Number(options.get('max_queued_bytes')?.value ?? 0) <= 0)
-          report.note(
-            directive,
-            'a session’s queue is also limited by queues.sessionBytesMax; raise that if needed',
-          )
         break
       case 'max_queued_bytes':
         if (value > 0) clamp(directive, 'queues.sessionBytesMax', value, 1024, 2 ** 40)
-        else
-          report.note(
-            directive,
-            'a session’s queue is always limited by queues.sessionBytesMax; raise that if needed',
-          )
         break
       case 'max_keepalive':
         if (value === 0) break

@@ -2,6 +2,7 @@
  * Enqueues the current retained messages of one connector partition, at a limited rate. To preserve order, they go through the partition's
  * queue, behind its earlier messages.
  */
+import { BACKLOG_FLOORS } from '../../../core/disk-share.ts'
 import { wallMsOf } from '../../../core/hybrid-clock.ts'
 import { limits } from '../../../core/limits.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
@@ -67,7 +68,7 @@ export class RetainedScan {
   #onUnrouted: ((entry: RetainedEntry) => void) | undefined
 
   constructor(
-    { filters, maxBytes, includeRemote }: ConnectorDefinition,
+    { filters, maxBytes = BACKLOG_FLOORS.queueBytes, includeRemote }: ConnectorDefinition,
     context: DriverContext,
     options: ScanOptions,
   ) {

@@ -68,7 +68,6 @@ export const kafkaSchema = z
   })
 
 const { brokers, username, saslMechanism } = kafkaSchema.shape
-const DEFAULT_MAX_BYTES = commonKeys.maxBytes.parse(undefined)
 
 export const kafkaSourceSchema = z
   .strictObject({
@@ -76,10 +75,7 @@ export const kafkaSourceSchema = z
     type: z.literal('kafka-source'),
     // Every connector has a queue, which places its partitions on nodes. A source's queue stays empty.
     filters: z.array(z.string()).max(0, 'a source has no filters').default([]).describe('cannot be set'),
-    maxBytes: z
-      .literal(DEFAULT_MAX_BYTES, 'a source has no backlog')
-      .default(DEFAULT_MAX_BYTES)
-      .describe('cannot be set'),
+    maxBytes: z.never('a source has no backlog').optional().describe('cannot be set'),
     partitions: commonKeys.partitions,
     timeoutMs: commonKeys.timeoutMs,
     brokers,

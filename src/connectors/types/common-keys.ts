@@ -35,7 +35,7 @@ export const commonKeys = {
     'number of partitions; each has its own connection to the destination, and they are spread over the nodes',
   ),
   maxBytes: queueOptions.maxBytes.describe(
-    'maximum size of the backlog; beyond it the oldest messages are dropped and counted (default: 1 GiB)',
+    'maximum size of the backlog; beyond it the oldest messages are dropped and counted. If unset, the backlog may grow to its share of the disk, and then refuses publishers',
   ),
   maxAgeMs: queueOptions.maxAgeMs,
   deadLetters: queueOptions.deadLetters

@@ -24,6 +24,8 @@ export interface AttachedConnection {
   readonly publishGate?: { delaysTakeover(): boolean } | undefined
   /** Called when the session begins to hold its publishers, which then depend on the client's acknowledgements. */
   onBackpressureChanged?(): void
+  /** Closes the connection from the broker's side, with a DISCONNECT if the protocol version has one. */
+  disconnect?(reasonCode: number, detail: string): void
   /** Closes the connection without a will, because the will has already been published. */
   closeWithoutWill?(detail: string): void
 }

@@ -2,10 +2,12 @@
  * The queue of a `Session`: applies its limits, and keeps it in step with the journal. It is a base class, so that a session costs no
  * further object.
  */
+import type { Backlog } from '../../../core/disk-share.ts'
 import type { ClientId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { DepartureMark, QueuedRecord, TailMark } from '../../../core/ports/storage/session-journal.ts'
 import { queuedBytes, type Publication } from '../../../core/publication.ts'
+import { loggedName } from '../client-warning.ts'
 import { DeliveryQueue, PACKET_IDS } from './delivery-queue.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { SessionClient } from './session-client.ts'
@@ -16,7 +18,7 @@ import { endOfGap } from '../migration/tail-marks.ts'
 /** Held publishers resume once a full session has drained to this fraction of its limits, or earlier on a timeout or disconnect. */
 const RESUME_FRACTION = 7 / 8
 
-export abstract class SessionQueue {
+export abstract class SessionQueue implements Backlog {
   readonly clientId: ClientId
   protected attachedClient: SessionClient | undefined
   /** True if the session's state and all changes to it are written to the journal. */
@@ -68,7 +70,7 @@ export abstract class SessionQueue {
     return this.existingQueue?.inflightCount ?? 0
   }
 
-  /** False for a durable queue, which never applies backpressure to publishers. */
+  /** False for a durable queue. */
   get isClient(): boolean {
     return true
   }
@@ -78,11 +80,40 @@ export abstract class SessionQueue {
     return PACKET_IDS
   }
 
+  get backlogName(): string {
+    return `the session of ${loggedName(this.clientId)}`
+  }
+
+  get backlogBytes(): number {
+    return this.isJournaled ? (this.existingQueue?.byteCount ?? 0) : 0
+  }
+
+  get shareBytes(): number {
+    return this.sharesDisk ? this.bytesMax : Infinity
+  }
+
+  /** True if the queue's limit in bytes is its share of the disk (PROTOCOL 1.17). */
+  protected get sharesDisk(): boolean {
+    return this.isJournaled && this.services.options.sharesDisk === true
+  }
+
+  /** The queue's current limit in bytes. */
+  get bytesMax(): number {
+    const { options, diskShare } = this.services
+    return this.sharesDisk ? diskShare.bytesMax(diskShare.floors.sessionBytes) : options.queueBytesMax
+  }
+
+  /** Call before the queue grows, and once it has been restored. */
+  protected watchIfLarge(): void {
+    const { diskShare } = this.services
+    if (this.backlogBytes >= diskShare.largeBytes) diskShare.watch(this)
+  }
+
   hasRoomFor(publication: Publication): boolean {
     if (this.attachedClient === undefined && this.services.room.isFull) return false
-    const { queueMessagesMax, queueBytesMax } = this.services.options
+    const { queueMessagesMax } = this.services.options
     const { messageCount = 0, byteCount = 0 } = this.existingQueue ?? {}
-    return messageCount < queueMessagesMax && byteCount + queuedBytes(publication) <= queueBytesMax
+    return messageCount < queueMessagesMax && byteCount + queuedBytes(publication) <= this.bytesMax
   }
 
   get isNodeSuspended(): boolean {
@@ -112,9 +143,9 @@ export abstract class SessionQueue {
 
   /** True if the queue uses at most this fraction of its limits. */
   protected isWithin(fraction: number): boolean {
-    const { queueMessagesMax, queueBytesMax } = this.services.options
+    const { queueMessagesMax } = this.services.options
     const { messageCount = 0, byteCount = 0 } = this.existingQueue ?? {}
-    return messageCount <= queueMessagesMax * fraction && byteCount <= queueBytesMax * fraction
+    return messageCount <= queueMessagesMax * fraction && byteCount <= this.bytesMax * fraction
   }
 
   /** True if no message is waiting; some may be in flight. */
@@ -128,14 +159,17 @@ export abstract class SessionQueue {
    */
   protected makeRoom(queue: DeliveryQueue, byteCount: number, isBacklog = false): boolean {
     const { slow, room, options } = this.services
-    const { queueMessagesMax, queueBytesMax, queueDrop } = options
+    const { queueMessagesMax, queueDrop } = options
     // A shortage of disk or memory is handled before routing (PROTOCOL 1.7). By now the message may have been acknowledged.
     if (this.attachedClient === undefined) room.noteStored?.()
+    this.watchIfLarge()
+    const queueBytesMax = this.admittedBytesMax(queue, isBacklog)
     while (queue.messageCount >= queueMessagesMax || queue.byteCount + byteCount > queueBytesMax) {
       const isWithinExcess =
         queue.messageCount < queueMessagesMax + limits.sessionExcessMessagesMax &&
         queue.byteCount + byteCount <= queueBytesMax + limits.sessionExcessBytesMax
       if (isWithinExcess && (slow.mayExceed(this) || isBacklog)) return true
+      if (this.#disconnectsAtLimit()) return true
       const keepsNew = queueDrop === 'oldest' && byteCount <= queueBytesMax
       const dropped = keepsNew
         ? queue.dropFirstFrom(this.isClient ? queue.unacknowledgedBelow : 0)
@@ -148,6 +182,20 @@ export abstract class SessionQueue {
       this.forget(dropped)
     }
     return true
+  }
+
+  /** A queue that has reached its share keeps its size, even if the share falls. It still takes messages that were stored elsewhere. */
+  protected admittedBytesMax(queue: DeliveryQueue, isBacklog = false): number {
+    if (!this.sharesDisk) return this.bytesMax
+    if (isBacklog || queue.byteCount < this.bytesMax) return Infinity
+    return queue.byteCount
+  }
+
+  /** Ends a full session that is not stored, so that its client does not miss messages unnoticed. An operator's limit or policy prevails. */
+  #disconnectsAtLimit(): boolean {
+    const { sharesDisk, queueMessagesMax, queueDrop } = this.services.options
+    const isDefault = sharesDisk === true && queueMessagesMax === Infinity && queueDrop === 'newest'
+    return isDefault && !this.isJournaled && this.services.slow.disconnect(this)
   }
 
   countDrop(cause: 'droppedDenied' | 'droppedExpired' | 'droppedQueueFull' | 'droppedTooLarge'): void {
@@ -188,7 +236,8 @@ export abstract class SessionQueue {
     const queue = this.queue
     // A durable queue accepts new messages without knowing the size of its older backlog, which they must not displace.
     const isExempt = wasQueued && !this.isClient
-    if (!isExempt && !this.makeRoom(queue, queuedBytes(record.publication))) return
+    if (isExempt) this.watchIfLarge()
+    else if (!this.makeRoom(queue, queuedBytes(record.publication), this.sharesDisk)) return
     const place = this.#placeFor(record.position, gap) ?? queue.nextPosition
     this.insert(place === record.position ? record : { ...record, position: place })
   }

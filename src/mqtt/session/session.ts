@@ -198,9 +198,9 @@ export class Session extends SessionDelivery implements LocalDelivery {
   }
 
   get demand(): number {
-    const { queueMessagesMax, queueBytesMax } = this.services.options
+    const { queueMessagesMax } = this.services.options
     // Large messages fill the queue before they fill the window, and would be refused.
-    if ((this.existingQueue?.byteCount ?? 0) > queueBytesMax / 2) return 0
+    if ((this.existingQueue?.byteCount ?? 0) > this.bytesMax / 2) return 0
     return Math.max(0, Math.min(this.#freeWindow, queueMessagesMax - this.queuedCount))
   }
 
@@ -247,7 +247,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
   get canHoldMore(): boolean {
     const { options, room } = this.services
     const { size, byteCount } = this.queue
-    return !room.isFull && size < options.queueMessagesMax / 2 && byteCount < options.queueBytesMax / 2
+    return !room.isFull && size < options.queueMessagesMax / 2 && byteCount < this.bytesMax / 2
   }
 
   /** See `LocalDelivery.partitionRoute`. */
@@ -309,6 +309,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
       if ('target' in entry && entry.target !== undefined) this.services.sharedRecipients.add(this.clientId)
     }
     if (stored.rest !== undefined) this.queue.restoreRest(stored.rest)
+    this.watchIfLarge()
     // The positions that were left free for the copies of the last message are not stored.
     if (this.queuedCount > 0 && this.services.options.overlappingSubscriptions === 'separate')
       this.queue.skipTo(this.queue.nextPosition + this.subscriptions.size)

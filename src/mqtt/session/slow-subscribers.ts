@@ -6,6 +6,7 @@
  * A session can hold publishers for `BACKPRESSURE_TIMEOUT_MS` in total; catching up resets
  * that time. It drops messages instead if that time is used up, if it would exceed its limit by more than `limits.sessionExcessMessagesMax`
  * or `sessionExcessBytesMax`, if its client is offline or has acknowledged nothing for that long, or if it stores a durable queue.
+ * A durable queue holds its publishers only at its share of the disk (`pauseFor`).
  * Invariant: each hold on a publisher is released exactly once.
  */
 import type { ClientEvents } from '../../../core/ports/operator/client-events.ts'
@@ -19,12 +20,17 @@ import type {
 } from '../../../core/ports/routing.ts'
 import { limits } from '../../../core/limits.ts'
 import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
+import { IN_PROCESS_REMOTE } from '../../../core/in-process.ts'
 import type { ClientId } from '../../../core/ids.ts'
-import type { SessionClient } from './session-client.ts'
+import type { AttachedConnection, SessionClient } from './session-client.ts'
+import { reason } from '../reason-codes.ts'
 import { loggedName } from '../client-warning.ts'
 
 /** Total time for which one slow subscriber may pause publishers. It starts afresh once the subscriber has caught up. */
 export const BACKPRESSURE_TIMEOUT_MS = 10_000
+
+const TOO_SLOW =
+  'the client reads too slowly, and its queue is full; a persistent session would keep the messages on disk'
 
 /** Total length of the filters of one hold. They are sent to the publisher's node with each held message. */
 const HOLD_FILTERS_LENGTH_MAX = 1024
@@ -55,6 +61,8 @@ interface Backlog {
   /** Caches `filtersOf`, because a client may have thousands of subscriptions. */
   cached?: { readonly filters: HoldFilters; readonly addedAtMs: number }
   dropped: number
+  /** The connection that `disconnect` is about to close. */
+  disconnecting?: AttachedConnection
 }
 
 interface SlowSubscribersComponents extends ClockAndLogger {
@@ -116,16 +124,41 @@ export class SlowSubscribers implements BackPressure {
     const backlog = this.#backlogOf(subscriber)
     this.timeOutIfStopped(subscriber)
     if (backlog.leftMs <= 0) return false
+    this.#holdNext(backlog)
+    return true
+  }
+
+  /** Holds the publisher of the message that has just reached a durable queue at its share. `forget` ends the pause. */
+  pauseFor(queue: Subscriber): void {
+    const backlog = this.#backlogOf(queue)
+    if (backlog.timer === undefined) backlog.leftMs = BACKPRESSURE_TIMEOUT_MS
+    this.#holdNext(backlog)
+  }
+
+  /**
+   * Disconnects a subscriber at the end of this turn, because its will must not be published in the middle of a delivery. Returns false for
+   * an embedding program's subscription, which cannot reconnect.
+   */
+  disconnect(subscriber: Subscriber): boolean {
+    const connection = subscriber.client?.connection
+    if (connection === undefined || connection.remote === IN_PROCESS_REMOTE) return false
+    const backlog = this.#backlogOf(subscriber)
+    if (backlog.disconnecting === connection) return true
+    backlog.disconnecting = connection
+    this.#components.clock.defer(() => connection.disconnect?.(reason.quotaExceeded, TOO_SLOW))
+    return true
+  }
+
+  #holdNext(backlog: Backlog): void {
     const { clock } = this.#components
     if (backlog.timer === undefined) {
       backlog.sinceMs = clock.now()
       backlog.timer = clock.schedule(backlog.leftMs, () => this.#releasePublishers(backlog, 0))
-      subscriber.client.connection.onBackpressureChanged?.()
+      backlog.subscriber.client?.connection.onBackpressureChanged?.()
     }
     // Reset after this turn. Otherwise a message without a publisher, such as a will, could get a publisher held in a later turn.
     if (this.#reached.length === 0) clock.defer(() => (this.#reached = []))
     this.#reached.push(backlog)
-    return true
   }
 
   /** True while publishers that reach this session are held. */
@@ -156,14 +189,14 @@ export class SlowSubscribers implements BackPressure {
     const { logger } = this.#components
     if (client === undefined) {
       logger.warn(
-        'the session of an offline client is full: dropping messages until it catches up; reconnect the client, shorten its session expiry, or raise queues.sessionBytesMax',
+        'the session of an offline client is full: dropping messages until it catches up; reconnect the client, delete its session, free up disk space, or raise queues.sessionBytesMax if it is set',
         { event: 'session.full', clientId, queued },
       )
       return
     }
     const { remote, username } = client.connection
     logger.warn(
-      'a subscriber is too slow: backpressure on its publishers has timed out, and its messages are dropped until it catches up; narrow its subscriptions, use a shared subscription with several clients, or raise queues.sessionBytesMax',
+      'a subscriber is too slow: backpressure on its publishers has timed out, and its messages are dropped until it catches up; narrow its subscriptions, use a shared subscription with several clients, free up disk space, or raise queues.sessionBytesMax if it is set',
       {
         event: 'client.too-slow',
         clientId,

@@ -2,6 +2,7 @@
 import { Coordinator } from '../../../coordination/coordinator.ts'
 import { coordinationKeys } from '../../../coordination/records/keys.ts'
 import type { ClusterClock } from '../../../core/cluster-clock.ts'
+import { DiskShare } from '../../../core/disk-share.ts'
 import { type Member, type MemberDescription } from '../../../core/ports/membership.ts'
 import { ClockSync } from '../../../routing/retained/clock-sync.ts'
 import { isDedicated, type BrokerAddresses, type BrokerOptions, type BrokerPorts } from '../broker-ports.ts'
@@ -57,7 +58,8 @@ export function assembleCluster(
     coordinator,
     epoch: coordinator.epoch,
   }
-  return { eventLog, timeline, clockSync, coordinator, nodeEvents, context }
+  const diskShare = new DiskShare(clock, options.backlogFloors)
+  return { eventLog, timeline, clockSync, coordinator, nodeEvents, context, diskShare }
 }
 
 /** Creates the replica manager. Returns undefined if the node can neither have nor host a replica. */

@@ -7,6 +7,7 @@ import { sources } from '../../mqtt/publish-origin.ts'
 import { ConfiguredQueues } from '../../queues/configured-queues.ts'
 import { RouteConfirmation } from '../../queues/route-confirmation.ts'
 import { BrokerRules } from '../../rules/broker-rules.ts'
+import { BrokerBacklogs } from '../backlogs/broker-backlogs.ts'
 import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
 import type { CoreParts } from './mqtt-parts.ts'
 
@@ -53,6 +54,7 @@ export function assembleFeatures(ports: BrokerPorts, options: BrokerOptions, par
   })
 
   return {
+    backlogs: new BrokerBacklogs(parts),
     bans,
     queues,
     configuredQueues,

@@ -24,7 +24,7 @@ export function assembleMqtt(
   clusterParts: ClusterParts,
   routing: RoutingParts,
 ) {
-  const { context, coordinator, timeline } = clusterParts
+  const { context, coordinator, timeline, diskShare } = clusterParts
   const { secret, localIndex, remoteIndex, interest, forwarder, router } = routing
   const { clock, random, logger, room, journal, transport } = ports
   const { nodeId, cluster } = options
@@ -37,6 +37,7 @@ export function assembleMqtt(
     ...context,
     mqtt: () => mqtt,
     barrier: interest,
+    diskShare,
     configured: options.declared ?? [],
     routing: { router, local: localIndex, remote: remoteIndex, forwarder, offlineIncarnations },
   })
@@ -62,6 +63,7 @@ export function assembleMqtt(
       random,
       logger,
       room,
+      diskShare,
       journal,
       router,
       forwarder,

@@ -21,7 +21,7 @@ export type RoutingParts = Readonly<ReturnType<typeof assembleRouting>>
 export function assembleRouting(
   ports: BrokerPorts,
   options: BrokerOptions,
-  { coordinator, timeline }: ClusterParts,
+  { coordinator, timeline, diskShare }: ClusterParts,
 ) {
   const { clock, random, logger, room, journal, outboxJournal, transport, gossip, store } = ports
   const { nodeId, cluster } = options
@@ -56,6 +56,7 @@ export function assembleRouting(
       timeline,
       logger,
       room,
+      diskShare,
       secret,
       local: localRouter,
       relay: interest.relay,

@@ -177,8 +177,9 @@ function brokerOptions(config: NodeConfig): BrokerOptions {
     },
     forwarding: {
       acceptTimeoutMs: config.routing.acceptTimeoutMs,
-      outboxMessagesMax: config.queues.outboxMessagesMax,
-      outboxBytesMax: config.queues.outboxBytesMax,
+      outboxMessagesMax: config.queues.outboxMessagesMax ?? Infinity,
+      outboxBytesMax: config.queues.outboxBytesMax ?? Infinity,
+      restartGraceMs: config.sessions.restartGraceMs,
     },
     mqtt: {
       ...config.mqtt,
@@ -187,7 +188,8 @@ function brokerOptions(config: NodeConfig): BrokerOptions {
       ...sessions,
       expiryIntervalMax: sessions.expiryIntervalMax ?? Infinity,
       queueMessagesMax: config.queues.sessionMessagesMax ?? Infinity,
-      queueBytesMax: config.queues.sessionBytesMax,
+      queueBytesMax: config.queues.sessionBytesMax ?? limits.unstoredSessionBytesMax,
+      sharesDisk: config.queues.sessionBytesMax === undefined,
       queueDrop: config.queues.sessionDrop,
       inflightMax: sessions.inflightMax ?? limits.inflightDefault,
       requestedInflightMax: sessions.inflightMax ?? limits.requestedInflightMax,

@@ -21,12 +21,14 @@ import { handleTopicAck } from './queue-publish.ts'
 import { QueueSession } from '../partition/queue-session.ts'
 import type { QueueConnections } from '../consumers/queue-connections.ts'
 import type { QueueRecords } from '../queue-records.ts'
+import type { QueueUsage } from '../queue-usage.ts'
 
 const GROUP_PROPERTY = 'consumer-group'
 
 interface ClientQueuesPorts {
   readonly declarations: QueueRecords
   readonly connector: QueueConnections
+  readonly usage: Pick<QueueUsage, 'note'>
   /** The current epoch of the coordination store. */
   readonly epoch: () => number
   readonly sessionOf: (clientId: ClientId) => Session | undefined
@@ -110,7 +112,7 @@ export class ClientQueues implements QueuePort {
   }
 
   subscriptionsChanged(clientId: ClientId): void {
-    const { connector, sessionOf } = this.#ports
+    const { connector, usage, sessionOf } = this.#ports
     const session = sessionOf(clientId)
     const client = session?.client
     const active = this.#active.get(clientId) ?? new Map<string, ClientConsumer>()
@@ -130,6 +132,7 @@ export class ClientQueues implements QueuePort {
         const filter = parseQueueFilter(text)
         if (filter === undefined || active.has(text) || !session.mayRead(aclTopicOf(filter.name))) continue
         active.set(text, new ClientConsumer(session, client, filter, subscriptionIdentifiers, connector))
+        usage.note(filter.name, filter.sinceMs === undefined ? 'consumed' : 'streamed')
       }
     }
     if (active.size > 0) this.#active.set(clientId, active)

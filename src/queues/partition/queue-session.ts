@@ -25,9 +25,15 @@ import {
   queueNameOf,
   queuePrefix,
 } from '../../../core/queues/queue-names.ts'
-import { areRivalResizes, partitionRoute, queueOfPartition } from '../../../core/queues/queue-partitions.ts'
+import {
+  areRivalResizes,
+  partitionBytesMax,
+  partitionRoute,
+  queueOfPartition,
+} from '../../../core/queues/queue-partitions.ts'
 import { releaseHeld } from '../../mqtt/migration/arrival-waits.ts'
 import { withoutWaits } from '../../mqtt/migration/tail-marks.ts'
+import type { DeliveryQueue } from '../../mqtt/session/delivery-queue.ts'
 import { Session } from '../../mqtt/session/session.ts'
 import { isTransferred, parseConnectorOrigin, parseTarget, type TargetedMessage } from './dead-letter.ts'
 import { EnqueueTimes } from './enqueue-times.ts'
@@ -44,9 +50,9 @@ import type { QueueRecords } from '../queue-records.ts'
 const POSITIONS = 1_000_000
 
 /**
- * The session that stores one partition of a durable queue; its client is a dispatcher. It keeps matching messages, including QoS 0. When
- * it is full it drops the oldest, unless it can refuse the new one (`hasRoomFor`). While the node's heap or disk is nearly full, the
- * session drops new QoS 0 messages; others are refused or deferred before they reach it.
+ * The session that stores one partition of a durable queue; its client is a dispatcher. It keeps matching messages, including QoS 0. At its
+ * `maxBytes`, or as a stream log, it drops the oldest, unless it can refuse the new one (`hasRoomFor`). At its share of the disk, and while
+ * the node's heap or disk is nearly full, it drops new QoS 0 messages; others are refused or deferred before they reach it.
  */
 export class QueueSession extends Session {
   /** The node's services, with the queue's limits in `options`. */
@@ -96,9 +102,6 @@ export class QueueSession extends Session {
     const declaration = (): QueueDeclaration | undefined => this.#declaration()
     const options = {
       ...services.options,
-      get queueBytesMax() {
-        return declaration()?.maxBytes ?? Infinity
-      },
       // A connector's messages wait for their commit. With a small window, a burst would be evicted meanwhile and read back from disk.
       get queueWindow() {
         return services.options.queueWindow * (declaration()?.connector === undefined ? 1 : 8)
@@ -130,7 +133,45 @@ export class QueueSession extends Session {
     return stats.droppedExpired - before
   }
 
-  /** A queue applies no backpressure to publishers: its consumers may be offline for days. */
+  override get backlogName(): string {
+    const kind = this.#declaration()?.connector === undefined ? 'queue' : 'connector'
+    return `the ${kind} ${this.#name}`
+  }
+
+  override get bytesMax(): number {
+    const declaration = this.#declaration()
+    return declaration === undefined ? Infinity : partitionBytesMax(declaration, this.services.diskShare)
+  }
+
+  protected override get sharesDisk(): boolean {
+    return this.#declaration()?.maxBytes === undefined
+  }
+
+  override get shareBytes(): number {
+    return this.#isTrimmed ? Infinity : this.bytesMax
+  }
+
+  /** True if the queue drops its oldest messages at its limit, instead of refusing its publishers. */
+  get #isTrimmed(): boolean {
+    return !this.sharesDisk || this.#declaration()?.usage === 'streamed'
+  }
+
+  /** See `LocalDelivery.refusesPublishers`. */
+  get refusesPublishers(): boolean {
+    return this.services.diskShare.refuses(this)
+  }
+
+  releasePublishers(): void {
+    if (!this.#isTrimmed) this.services.slow.forget(this)
+  }
+
+  /** A queue that is not trimmed stores every message that reaches it, because that message may have been acknowledged. */
+  protected override makeRoom(queue: DeliveryQueue, byteCount: number): boolean {
+    if (this.#isTrimmed) return super.makeRoom(queue, byteCount)
+    this.watchIfLarge()
+    return true
+  }
+
   override get isClient(): boolean {
     return false
   }
@@ -275,7 +316,9 @@ export class QueueSession extends Session {
     if (!this.#isForThisPartition(publication)) return true
     const name = this.#queueName
     if (isGroupName(name) && !publication.topic.startsWith(queuePrefix(name))) return true
-    return !this.services.room.isFull && super.hasRoomFor(publication) && !this.#isDelayFull(publication)
+    if (this.services.room.isFull) return false
+    if (this.sharesDisk) return !this.refusesPublishers
+    return super.hasRoomFor(publication) && !this.#isDelayFull(publication)
   }
 
   /** A full delay connector drops the new message, because the oldest ones are no less valuable. */
@@ -283,8 +326,7 @@ export class QueueSession extends Session {
     const connector = this.#declaration()?.connector
     if (!isDelay(connector)) return false
     const { size, byteCount } = this.queue
-    if (size >= connector.messagesMax || byteCount + queuedBytes(publication) > connector.maxBytes)
-      return true
+    if (size >= connector.messagesMax || byteCount + queuedBytes(publication) > this.bytesMax) return true
     return this.exceedsShare?.(publication) === true
   }
 
@@ -439,17 +481,18 @@ export class QueueSession extends Session {
   ): void {
     const { timeline, random, room, stats } = this.services
     const { id } = publication
-    if ((room.isFull && publication.qos === 0) || this.#isDelayFull(publication)) {
+    const isAtShare = this.queue.byteCount >= this.shareBytes
+    if (((room.isFull || isAtShare) && publication.qos === 0) || this.#isDelayFull(publication)) {
       stats.droppedQueueFull++
       this.droppedCount++
       return
     }
-    const current = this.#declaration()
-    const declaration = current ?? this.declaredAs
+    if (isAtShare && !this.refusesPublishers) this.services.slow.pauseFor(this)
+    const declaration = this.#declaration() ?? this.declaredAs
     const kept = publication.qos === 0 ? queuedCopyOf(publication) : publication
     const droppedBefore = stats.droppedQueueFull
     const bytes = queuedBytes(kept)
-    const maxBytes = current?.maxBytes ?? Infinity
+    const maxBytes = this.#isTrimmed ? this.admittedBytesMax(this.queue) : Infinity
     while (bytes <= maxBytes && this.queue.byteCount + bytes > maxBytes && this.dropOldest())
       stats.droppedQueueFull++
     if (this.#mark !== undefined && this.queue.nextPosition >= this.#mark.positionsTo)

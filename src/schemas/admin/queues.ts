@@ -73,6 +73,19 @@ const hereSchema = responseSchema('The queues that the responding node owns.', {
 })
 
 const queueViewSchema = declarationSchema.extend({
+  maxBytes: z.number().describe('The size limit of the queue.'),
+  sharesDisk: z
+    .literal(true)
+    .optional()
+    .describe(
+      'Set if the queue has no limit of its own. `maxBytes` is then its current share of the responding node’s disk.',
+    ),
+  usage: z
+    .enum(['consumed', 'streamed'])
+    .optional()
+    .describe(
+      '`streamed` if clients have only read the queue as a stream, so that it is trimmed at its share of the disk.',
+    ),
   isConnector: z
     .literal(true)
     .optional()
@@ -148,7 +161,7 @@ const redriveSchema = responseSchema('The result of a redrive.', {
 export const queueUpdateSchema = z
   .strictObject({
     filters: queueOptions.filters.unwrap(),
-    maxBytes: queueOptions.maxBytes.unwrap(),
+    maxBytes: queueOptions.maxBytes.unwrap().nullable(),
     maxAgeMs: queueOptions.maxAgeMs.unwrap().nullable(),
     inflightMax: queueOptions.inflightMax.unwrap(),
     ackTimeoutMs: queueOptions.ackTimeoutMs.unwrap(),
@@ -161,7 +174,7 @@ export const queueUpdateSchema = z
     force: z.boolean().describe('Lower maxBytes even if stored messages will be dropped.'),
   })
   .partial()
-  .describe('The options to change. Null removes maxAgeMs, deliveriesMax or deadLetters.')
+  .describe('The options to change. Null removes maxBytes, maxAgeMs, deliveriesMax or deadLetters.')
 const deletedSchema = responseSchema('The queue and its messages were deleted.', { deleted: z.string() })
 
 export type QueueLookView = z.output<typeof lookSchema>

@@ -351,9 +351,9 @@ describe('config from-mosquitto', () => {
     })
 
     it('adds a note when a limit exceeds what Grapevine supports', async () => {
-      const { mqtt, notes } = await convert('max_queued_messages 0|max_packet_size 268435455')
+      const { mqtt, notes } = await convert('max_packet_size 268435455')
       assert.equal(mqtt.packetBytesMax, 16_777_216)
-      assert.match(notes, /max_queued_messages: .*sessionBytesMax.*\n.*max_packet_size: .*16777216/)
+      assert.match(notes, /max_packet_size: .*16777216/)
     })
   })
 

@@ -1,3 +1,4 @@
+import { DiskShare } from '../../../core/disk-share.ts'
 import type { IConnectPacket } from 'mqtt-packet'
 import type { Admission } from '../../../core/ports/admission.ts'
 import type { LogFields } from '../../../core/ports/logger.ts'
@@ -129,6 +130,10 @@ export class SteeredForwarder implements Forwarder {
     if (this.full.has(nodeId)) acceptance?.onFull?.()
   }
 
+  isOutboxRefusing(): boolean {
+    return false
+  }
+
   isSpooling(): boolean {
     return false
   }
@@ -204,6 +209,7 @@ export class MqttHarness {
   admission: Admission | undefined
   readonly journal: StoreSessionJournal
   readonly localRouter: LocalRouter
+  readonly diskShare: DiskShare
   readonly broker: MqttBroker
 
   readonly #disk: Map<string, Uint8Array>
@@ -222,6 +228,7 @@ export class MqttHarness {
     this.journal = new StoreSessionJournal(writer)
     this.localRouter = new LocalRouter(local, this.journal, new StoreSeenJournal(writer), tickets)
     const isBusy = (): boolean => this.admission?.isBusy === true
+    this.diskShare = new DiskShare(this.clock)
     this.broker = new MqttBroker(
       {
         clock: this.clock,
@@ -234,6 +241,7 @@ export class MqttHarness {
           info: (message, fields) => void this.infos.push({ message, fields }),
         },
         room: this.room,
+        diskShare: this.diskShare,
         admission: {
           get isBusy() {
             return isBusy()

@@ -1,3 +1,4 @@
+import { DiskShare } from '../../../core/disk-share.ts'
 import { createInterestStats } from '../../../gossip/interest-stats.ts'
 import { MachineRelay } from '../../../gossip/relay/machine-relay.ts'
 import { decodeInterestFrame } from '../../../gossip/wire/interest-frame-codec.ts'
@@ -178,6 +179,7 @@ export class ForwardingNode {
         clock,
         timeline: this.timeline,
         room: this.room,
+        diskShare: new DiskShare(clock),
         logger: {
           ...silentLogger,
           info: (message, fields) => void this.logged.push({ level: 'info', message, fields }),

@@ -225,7 +225,7 @@ describe('the capacity verdict', () => {
       it(`leave no limit below the workload ${JSON.stringify(flags)}`, async () => {
         const { node, mqtt, sessions, retained, queues, coordination } = await configured(flags)
         const { plan, load } = estimate(flags)
-        const { nodes, workers, clients, messageBytes, queuedMessages, persistentShare } = plan.asked
+        const { nodes, workers, clients, messageBytes, persistentShare } = plan.asked
         const machines = Math.max(1, nodes - 1)
         const connections = clients / machines / (workers - Number(node.dedicatedIndexWorker))
         assert.equal(node.workers, workers)
@@ -234,7 +234,7 @@ describe('the capacity verdict', () => {
         assert.ok(mqtt.packetBytesMax > messageBytes)
         assert.ok(sessions.subscriptionsMax >= plan.asked.subscriptionsPerClient)
         assert.ok(sessions.storedWillBytesMax > connections * (1 - persistentShare) * 200)
-        assert.ok(queues.sessionBytesMax > queuedMessages * messageBytes)
+        assert.equal(queues.sessionBytesMax, undefined)
         assert.ok(retained.messagesMax > clients)
         // Small payloads are on every machine, and large ones on two.
         assert.ok(retained.bytesMax > clients * (0.7 * 500 + 0.3 * 10_000 * Math.min(1, 2 / machines)))

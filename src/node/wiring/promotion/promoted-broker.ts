@@ -201,6 +201,9 @@ function withHeadroom(monitor: ResourceMonitor): Capacity {
     get isReserveSpent() {
       return monitor.isReserveSpent
     },
+    get usableDiskBytes() {
+      return monitor.usableDiskBytes
+    },
     noteStored: () => monitor.noteStored(),
     get isExhausted() {
       return queries++ % QUERIES_PER_CHECK === 0 && !monitor.canLoadReplica()

@@ -1,0 +1,54 @@
+/**
+ * Records in a queue's declaration how clients use it, which decides what it does at its share of the disk (PROTOCOL 1.17). A queue that
+ * has only been read as a stream is a log, and is trimmed. Once it has had a consumer, it never drops a message for lack of space.
+ */
+import type { QueueDeclaration } from '../../core/ports/queues.ts'
+import type { QueueRecords } from './queue-records.ts'
+
+type Usage = NonNullable<QueueDeclaration['usage']>
+
+export class QueueUsage {
+  readonly #records: Pick<QueueRecords, 'get' | 'update'>
+  /** The usage that is still to be stored, by queue name. */
+  readonly #pending = new Map<string, { readonly id: string; readonly usage: Usage }>()
+  #isWriting = false
+
+  constructor(records: Pick<QueueRecords, 'get' | 'update'>) {
+    this.#records = records
+  }
+
+  /** Call when a client attaches to a queue. */
+  note(name: string, usage: Usage): void {
+    const declaration = this.#records.get(name)
+    if (declaration === undefined || !isNews(declaration.usage, usage)) return
+    const pending = this.#pending.get(name)
+    if (pending?.id === declaration.id && !isNews(pending.usage, usage)) return
+    this.#pending.set(name, { id: declaration.id, usage })
+    this.store()
+  }
+
+  /** Writes the pending usage to the coordination store. Call periodically, to repeat failed writes. */
+  store(): void {
+    if (this.#isWriting || this.#pending.size === 0) return
+    this.#isWriting = true
+    void this.#storeAll()
+      .catch(() => undefined)
+      .finally(() => (this.#isWriting = false))
+  }
+
+  async #storeAll(): Promise<void> {
+    for (const [name, pending] of this.#pending) {
+      const { id, usage } = pending
+      await this.#records.update(name, current =>
+        current.id === id && isNews(current.usage, usage)
+          ? { ...current, usage, revision: (current.revision ?? 0) + 1 }
+          : current,
+      )
+      if (this.#pending.get(name) === pending) this.#pending.delete(name)
+    }
+  }
+}
+
+function isNews(known: Usage | undefined, usage: Usage): boolean {
+  return known !== 'consumed' && known !== usage
+}
