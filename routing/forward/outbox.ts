@@ -9,12 +9,16 @@ import type { OutboxJournal, OutboxRecord } from '../../core/ports/storage/outbo
 import { idOf } from '../wire/forward-codec.ts'
 import { OutboxPublishers } from './outbox-publishers.ts'
 
+/** Limits on one read of a publisher's records. */
+const LOOKUP_RECORDS_MAX = 500
+const LOOKUP_BYTES_MAX = 1024 * 1024
+
 export class Outbox {
   /** Position of the newest record. */
   last = 0
   readonly #nodeId: NodeId
   readonly #journal: OutboxJournal
-  readonly publishers = new OutboxPublishers()
+  readonly publishers: OutboxPublishers
   count = 0
   byteCount = 0
   unreadCount = 0
@@ -24,12 +28,15 @@ export class Outbox {
   /** The uncommitted record that `onCommitted` waits for next, and the journal sequence that commits it. */
   #awaited: { readonly position: number; readonly sequence: number } | undefined
   #lastSequence = 0
+  /** The size of the largest record since the outbox was last empty. */
+  #frameBytesMax = 0
   /** The gaps between restored records, which were deleted out of order: the position before each, and the one after. */
   readonly #gaps = new Map<number, number>()
 
   constructor(nodeId: NodeId, journal: OutboxJournal) {
     this.#nodeId = nodeId
     this.#journal = journal
+    this.publishers = new OutboxPublishers(nodeId, journal.index)
   }
 
   /** Registers a record that an earlier incarnation of this node stored. Must be called in position order. */
@@ -53,6 +60,7 @@ export class Outbox {
   }
 
   #counted(bytes: number): void {
+    this.#frameBytesMax = this.count === 0 ? bytes : Math.max(this.#frameBytesMax, bytes)
     this.count++
     this.unreadCount++
     this.byteCount += bytes
@@ -121,13 +129,12 @@ export class Outbox {
 
   /** Yields the publisher's committed records in order, including those already read into memory. */
   async *readOf(publisher: ClientId): AsyncIterable<OutboxRecord> {
-    const positions = this.publishers.positionsOf(publisher)
-    const [first] = positions
-    const last = [...positions].at(-1)
-    if (first === undefined || last === undefined) return
-    for await (const record of this.#journal.read(this.#nodeId, first, last)) {
-      if (positions.has(record.position)) yield record // The peer may have accepted a record during the read.
-      if (record.position >= last) return
-    }
+    const step = Math.min(LOOKUP_RECORDS_MAX, Math.ceil(LOOKUP_BYTES_MAX / this.#frameBytesMax))
+    let last: OutboxRecord | undefined
+    for await (const positions of this.publishers.positionsOf(publisher))
+      for (let from = 0; from < positions.length; from += step)
+        for (const record of await this.#journal.get(this.#nodeId, positions.slice(from, from + step)))
+          if (record.publisher === publisher) yield (last = record)
+    if (last !== undefined) this.publishers.noteDeparture(publisher, idOf(last.frame))
   }
 }

@@ -36,12 +36,12 @@ export class PendingForwards {
   }
 
   /**
-   * Reads the publisher's messages from the outboxes; undefined if there are none. Resolves to an empty list if they
+   * Reads the publisher's messages from the outboxes; undefined if there are certainly none. Resolves to an empty list if they
    * exceed the limits or cannot be read.
    */
   of(publisher: ClientId): Promise<readonly PendingForward[]> | undefined {
     const destinations = [...this.#peers.values()].filter(({ queue }) =>
-      queue.outbox.publishers.has(publisher),
+      queue.outbox.publishers.mayHave(publisher),
     )
     return destinations.length === 0 ? undefined : this.#read(publisher, destinations)
   }

@@ -34,9 +34,9 @@ interface NodeBackupContext extends ClockAndLogger {
 
 /**
  * Keys left out of a backup: a restore writes new coordination records, and the restored node generates a new mesh key and a new
- * checkpoint of its retained index.
+ * checkpoint of its retained index, and indexes its outboxes again.
  */
-const EXCLUDED = /^(coordination\/(key\/|revision$)|identity\/|retained-index)/
+const EXCLUDED = /^(coordination\/(key\/|revision$)|identity\/|retained-index|outbox-index\/)/
 
 export class NodeBackup {
   readonly #context: NodeBackupContext

@@ -56,6 +56,11 @@ export class JournalWriter {
     this.#store.onCommitted(listener)
   }
 
+  /** See `Store.flush`. Long jobs await it between their steps, so that their writes do not pile up in memory. */
+  flush(): Promise<void> {
+    return this.#store.flush()
+  }
+
   get reader(): Pick<Store, 'get' | 'getSync' | 'getMany' | 'page'> {
     return this.#store
   }

@@ -1,9 +1,11 @@
 import type { NodeId } from '../../core/ids.ts'
 import type { OutboxJournal, OutboxRecord } from '../../core/ports/storage/outbox-journal.ts'
-import { pagesIn, rowsUnder } from '../../core/key-ranges.ts'
+import type { KeyRange, StorePage } from '../../core/ports/storage/store.ts'
+import { pagesIn, rangeOfPrefix } from '../../core/key-ranges.ts'
 import type { JournalWriter } from './journal-writer.ts'
 import { writeText, readText } from './publication-codec.ts'
 import { allocate, BODY_AT, bodyEnd, corrupt, seal, unseal } from './record-seal.ts'
+import { StoreOutboxIndex } from './store-outbox-index.ts'
 
 /*
  * outbox/<node>/<position>: body: expires at (8, double; 0 = never), publisher (its length (2), then UTF-8; since version 4),
@@ -16,12 +18,19 @@ const POSITION_DIGITS = 16
 const EXPIRY_BYTES = 8
 const LENGTH_BYTES = 2
 const FIRST_WITH_PUBLISHER = 4
+/** Expired or discarded records are deleted as fast as they are read, so reading pauses at up to twice this many uncommitted deletes. */
+const DELETES_PER_MARK = 8192
 
 /** Stores the outboxes (messages spooled for other nodes) in the local store, one row per `OutboxRecord`. */
 export class StoreOutboxJournal implements OutboxJournal {
+  readonly index: StoreOutboxIndex
   readonly #writer: JournalWriter
+  #deleteCount = 0
+  /** The sequence of the last delete that completed `DELETES_PER_MARK`, and of the one before, which reads wait for. */
+  #marks = { last: 0, due: 0 }
 
   constructor(writer: JournalWriter) {
+    this.index = new StoreOutboxIndex(writer)
     this.#writer = writer
   }
 
@@ -35,13 +44,24 @@ export class StoreOutboxJournal implements OutboxJournal {
   }
 
   delete(nodeId: NodeId, position: number): number {
-    return this.#writer.delete(keyOf(nodeId, position))
+    const sequence = this.#writer.delete(keyOf(nodeId, position))
+    if (++this.#deleteCount % DELETES_PER_MARK === 0) this.#marks = { last: sequence, due: this.#marks.last }
+    return sequence
   }
 
-  async *read(nodeId: NodeId, first: number, last = Number.MAX_SAFE_INTEGER): AsyncIterable<OutboxRecord> {
-    const range = { from: keyOf(nodeId, first), to: keyOf(nodeId, last + 1) }
-    for await (const page of pagesIn(this.#writer.reader, range))
+  async *read(nodeId: NodeId, first: number): AsyncIterable<OutboxRecord> {
+    const range = { from: keyOf(nodeId, first), to: keyOf(nodeId, Number.MAX_SAFE_INTEGER) }
+    for await (const page of this.#pagesIn(range))
       for (const [key, value] of page) yield decode(key, value).record
+  }
+
+  async get(nodeId: NodeId, positions: readonly number[]): Promise<readonly OutboxRecord[]> {
+    const keys = positions.map(position => keyOf(nodeId, position))
+    const values = await this.#writer.reader.getMany(keys)
+    return keys.flatMap((key, index) => {
+      const value = values[index]
+      return value === undefined ? [] : decode(key, value).record
+    })
   }
 
   recover(nodeId: NodeId, position: number): Promise<boolean> {
@@ -49,7 +69,16 @@ export class StoreOutboxJournal implements OutboxJournal {
   }
 
   async *load(): AsyncIterable<{ readonly nodeId: NodeId; readonly record: OutboxRecord }> {
-    for await (const [key, value] of rowsUnder(this.#writer.reader, OUTBOX_PREFIX)) yield decode(key, value)
+    await this.index.clear()
+    for await (const page of this.#pagesIn(rangeOfPrefix(OUTBOX_PREFIX)))
+      for (const [key, value] of page) yield decode(key, value)
+  }
+
+  async *#pagesIn(range: KeyRange): AsyncIterable<StorePage> {
+    for await (const page of pagesIn(this.#writer.reader, range)) {
+      if (this.#writer.committed < this.#marks.due) await this.#writer.flush()
+      yield page
+    }
   }
 }
 

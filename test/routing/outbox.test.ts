@@ -54,12 +54,12 @@ describe('the outbox of a peer', () => {
 
   it('reads one row for a publisher with one record, however long the outbox is', async () => {
     const store = new HeldStore(clock)
-    const page = store.page.bind(store)
+    const get = store.get.bind(store)
     let rowsRead = 0
-    store.page = async (...range) => {
-      const rows = await page(...range)
-      rowsRead += rows.length
-      return rows
+    store.page = () => assert.fail('the outbox is scanned')
+    store.get = key => {
+      rowsRead++
+      return get(key)
     }
     const outbox = new Outbox('b', new StoreOutboxJournal(new JournalWriter(store)))
     for (const publisher of numbers(1, 1000)) outbox.add(new Uint8Array(32), undefined, publisher)
