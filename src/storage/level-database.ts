@@ -89,18 +89,19 @@ export async function readPage(
   max: number,
 ): Promise<StorePage> {
   const bytesMax = 256 * 1024
-  // Reads are kept small: a closed iterator keeps a copy of its last read until a major garbage collection, so with one iterator and one
-  // read per page, a scan would hold the whole store in memory.
+  // A closed iterator keeps a native copy of its last read, and the capacity for it, until a major garbage collection, so a scan could hold
+  // much of the store in memory. Reads are therefore small, and the last one of a full page takes a single row.
   const rowsPerRead = 256
   const iterator = database.iterator({ gte: from, lt: to, highWaterMarkBytes: bytesMax })
   try {
     const page: [string, Uint8Array][] = []
-    for (let bytes = 0; page.length < max && bytes < bytesMax;) {
-      const rows = await iterator.nextv(Math.min(max - page.length, rowsPerRead))
-      if (rows.length === 0) break
+    for (let bytes = 0; page.length < max - 1 && bytes < bytesMax;) {
+      const rows = await iterator.nextv(Math.min(max - 1 - page.length, rowsPerRead))
+      if (rows.length === 0) return page
       for (const [key, value] of rows) bytes += key.length + value.length
       page.push(...rows)
     }
+    page.push(...(await iterator.nextv(1)))
     return page
   } finally {
     await iterator.close()

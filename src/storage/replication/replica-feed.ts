@@ -4,6 +4,7 @@ import type { LoadShedding } from '../../../core/ports/load-shedding.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import type { PeerTransport } from '../../../core/ports/peer-transport.ts'
 import type { StoreOperation } from '../../../core/ports/storage/store.ts'
+import { GroupBacklog, type EncodedGroup } from './group-backlog.ts'
 import type { ReplicatedStore } from './replicated-store.ts'
 import { fingerprint, readReplicated } from './replicated-keys.ts'
 import {
@@ -15,13 +16,6 @@ import {
   type IndexRow,
 } from './replication-frames.ts'
 import type { OwnerIntegrity } from '../integrity/owner-integrity.ts'
-
-/** A group of writes encoded as replication frames. All replicas of a store are sent the same frames. */
-export interface EncodedGroup {
-  readonly number: number
-  readonly frames: readonly Uint8Array[]
-  readonly bytes: number
-}
 
 interface FeedContext {
   readonly store: ReplicatedStore
@@ -38,14 +32,18 @@ interface FeedContext {
   onConfirmed(nodeId: NodeId, state: ReplicaState): void
 }
 
-/** Rows per step of a resync. In a full resync, each step sends an `index` frame of keys and value checksums for the replica to compare. */
+/** Rows per step of a full resync, which sends an `index` frame of keys and value checksums for the replica to compare. */
 const INDEX_ROWS = 2000
-/** In a full resync, values up to this size stay in memory until the replica says which rows it needs, which may save a second read. */
-const KEPT_BYTES_MAX = 512
+/** A step also ends at this many bytes of values, which stay in memory until the replica says which rows it needs. */
+const INDEX_BYTES = 2 * 1024 * 1024
+/** Rows per read in a resync of changed rows. They are few, because their sizes are unknown. */
+const CHANGED_ROWS_PER_READ = 64
+/** No further group is sent while this much is unconfirmed, because it would wait in the memory of a host whose disk is slow. */
+const WINDOW_BYTES = 4 * 1024 * 1024
 
 /** A row read during a resync. `value` may be stale when sent; the replica then keeps the value from a later write group. */
 interface ScannedRow extends IndexRow {
-  readonly value: Uint8Array | undefined
+  readonly value: Uint8Array
 }
 
 /**
@@ -59,13 +57,9 @@ export class ReplicaFeed {
   rowsCompared = 0
   readonly #context: FeedContext
   #phase: 'down' | 'asking' | 'comparing' | 'level' = 'down'
-  /** Every group above `#since` that the replica has not confirmed. A resync's opening frame is also queued here, as group 0. */
-  #backlog: EncodedGroup[] = []
-  #backlogBytes = 0
+  /** Every group above `#since` that the replica may still need. A resync's opening frame is also queued here, as group 0. */
+  #backlog = new GroupBacklog()
   #since: number
-  /** Position of the next frame to send: an index into the backlog, and a frame of that group. */
-  #nextGroup = 0
-  #nextFrame = 0
   /** The current resync is complete once the replica has the groups up to this number; undefined until known. */
   #syncedAt: number | undefined
   /**
@@ -84,6 +78,11 @@ export class ReplicaFeed {
     this.#since = context.store.appended
   }
 
+  /** The memory that holds the groups which the replica may still need. */
+  get backlogBytes(): number {
+    return this.#backlog.bytes
+  }
+
   linkUp(): void {
     this.#begin('asking')
     this.#context.transport.send(this.nodeId, 'copies', encodeControl({ type: 'ask' }))
@@ -95,10 +94,9 @@ export class ReplicaFeed {
 
   take(group: EncodedGroup): void {
     if (this.#offered !== undefined) this.#offered = group.number
-    this.#backlog.push(group)
-    this.#backlogBytes += group.bytes
+    this.#backlog.add(group)
     const isSent = this.#pump()
-    if (this.#backlogBytes <= this.#context.backlogBytesMax) return
+    if (this.backlogBytes <= this.#context.backlogBytesMax) return
     this.#clear(group.number)
     if (isSent || (this.#phase !== 'level' && this.#phase !== 'comparing')) return
     if (this.#onNeed === undefined) return this.#compare()
@@ -138,7 +136,7 @@ export class ReplicaFeed {
       return this.#resumeOrCompare(state, origin)
     } else if (this.#phase === 'asking') {
       if (state.number < this.#since) return this.#compare()
-      this.#nextGroup = this.#nextFrame = 0
+      this.#backlog.rewind()
     }
     this.#confirm(state.number)
     this.#phase = 'level'
@@ -164,30 +162,25 @@ export class ReplicaFeed {
   }
 
   #confirm(number: number): void {
-    const open = this.#backlog.findIndex(group => group.number > number)
-    const done = this.#backlog.splice(0, open < 0 ? this.#backlog.length : open)
-    for (const { bytes } of done) this.#backlogBytes -= bytes
-    this.#nextGroup = Math.max(0, this.#nextGroup - done.length)
+    this.#backlog.dropUpTo(number)
     this.#since = Math.max(this.#since, number)
   }
 
   #clear(since: number): void {
-    this.#backlog = []
-    this.#backlogBytes = this.#nextGroup = this.#nextFrame = 0
+    this.#backlog = new GroupBacklog()
     this.#since = since
   }
 
   /** Sends the backlog. Returns true if all of it was handed to the link. */
   #pump(): boolean {
     if (this.#phase !== 'level' && this.#phase !== 'comparing') return false
-    for (; this.#nextGroup < this.#backlog.length; this.#nextGroup++) {
-      const { frames } = this.#backlog[this.#nextGroup] as EncodedGroup
-      for (; this.#nextFrame < frames.length; this.#nextFrame++)
-        if (!this.#context.transport.send(this.nodeId, 'copies', frames[this.#nextFrame] as Uint8Array))
-          return false
-      this.#nextFrame = 0
-    }
-    return true
+    const isSent = this.#backlog.send(
+      frame => this.#context.transport.send(this.nodeId, 'copies', frame),
+      this.#phase === 'level' ? WINDOW_BYTES : Infinity,
+    )
+    // An interrupted resync starts again, so no group is sent twice before its end.
+    if (this.#phase === 'comparing' && this.#syncedAt === undefined) this.#confirm(this.#backlog.lastSent)
+    return isSent
   }
 
   /** Resyncs only the changed rows if owner and replica can both list them; otherwise compares the whole store. */
@@ -199,8 +192,11 @@ export class ReplicaFeed {
     this.#resync('changed', resume, async round => {
       const keys = [...new Set(changes.keys.concat(await this.#nextNeed()))]
       await this.#context.store.own.flush()
-      for (let from = 0; from < keys.length && this.#round === round; from += INDEX_ROWS)
-        await this.#sendRows(round, keys.slice(from, from + INDEX_ROWS))
+      for (let from = 0; from < keys.length && this.#round === round; from += CHANGED_ROWS_PER_READ) {
+        const part = keys.slice(from, from + CHANGED_ROWS_PER_READ)
+        const values = await this.#context.store.own.getMany(part)
+        await this.#sendRows(round, part, values)
+      }
     })
   }
 
@@ -215,18 +211,17 @@ export class ReplicaFeed {
     const { store, shedding, isRequired } = this.#context
     await store.own.flush()
     let rows: ScannedRow[] = []
+    let bytes = 0
     for await (const page of readReplicated(store.own))
       for (const [key, value] of page) {
-        rows.push({
-          key,
-          fingerprint: fingerprint(value),
-          value: value.length <= KEPT_BYTES_MAX ? value : undefined,
-        })
-        if (rows.length < INDEX_ROWS) continue
+        rows.push({ key, fingerprint: fingerprint(value), value })
+        bytes += value.length
+        if (rows.length < INDEX_ROWS && bytes < INDEX_BYTES) continue
         await this.#settleRows(round, rows, true)
         if (!isRequired()) await shedding?.backgroundTurn()
         if (this.#round !== round) return
         rows = []
+        bytes = 0
       }
     await this.#settleRows(round, rows, false)
   }
@@ -248,7 +243,7 @@ export class ReplicaFeed {
     this.#begin('comparing')
     const round = this.#round
     this.#clear(store.appended)
-    this.#backlog.push({ number: 0, frames: [opening], bytes: 0 })
+    this.#backlog.add({ number: 0, frames: [opening], bytes: 0 })
     this.#pump()
     sendDifferences(round)
       .then(() => this.#endResync(round))
@@ -278,10 +273,13 @@ export class ReplicaFeed {
     const keys = await needed
     if (this.#round !== round) return
     this.rowsCompared += rows.length
-    // An empty replica usually requests every row, in index order. If all those values are still in memory, no second read is needed.
-    const isKept =
-      keys.length > 0 && keys.every((key, i) => rows[i]?.key === key && rows[i].value !== undefined)
-    await this.#sendRows(round, keys, isKept ? rows.map(({ value }) => value) : undefined)
+    if (keys.length === 0) return
+    const values = new Map(rows.map(({ key, value }) => [key, value]))
+    await this.#sendRows(
+      round,
+      keys,
+      keys.map(key => values.get(key)),
+    )
   }
 
   /** Resolves with the keys of the replica's next `need` frame, or with none if the resync is cancelled. */
@@ -292,10 +290,8 @@ export class ReplicaFeed {
   async #sendRows(
     round: number,
     keys: readonly string[],
-    known?: readonly (Uint8Array | undefined)[],
+    values: readonly (Uint8Array | undefined)[],
   ): Promise<void> {
-    if (keys.length === 0) return
-    const values = known ?? (await this.#context.store.own.getMany(keys))
     const operations = keys.map((key, i): StoreOperation => {
       const value = values[i]
       return value === undefined ? { type: 'del', key } : { type: 'put', key, value }

@@ -2,6 +2,16 @@ import type { Store, StoreOperation, StorePage } from '../../../core/ports/stora
 import { compareUtf8 } from '../../../core/key-ranges.ts'
 import { fingerprint, readReplicated } from './replicated-keys.ts'
 import type { IndexRow } from './replication-frames.ts'
+import { TouchedKeys } from './touched-keys.ts'
+
+/** The approximate heap that a decoded operation takes beside its key and value. */
+const OPERATION_OVERHEAD_BYTES = 200
+
+/** Estimates the memory that holds the operation until it is written. */
+export function memoryOf(operation: StoreOperation): number {
+  const valueBytes = operation.type === 'put' ? operation.value.length : 0
+  return OPERATION_OVERHEAD_BYTES + operation.key.length + valueBytes
+}
 
 /**
  * The replica's side of a resync, during which write groups keep arriving. In a full comparison, it finds the differences by walking the
@@ -11,20 +21,23 @@ import type { IndexRow } from './replication-frames.ts'
  */
 export class ReplicaResync {
   readonly #store: Pick<Store, 'page' | 'flush'>
+  readonly #onPageDeleted: () => Promise<void>
   readonly #pages: AsyncGenerator<StorePage, void>
   /** The replica's next row to compare is `#page[#at]`. The page is empty before the first `match` and after the last row. */
   #page: StorePage = []
   #at = 0
   #isBegun = false
-  readonly #touched = new Set<string>()
+  readonly #touched = new TouchedKeys()
   #changes = new Map<string, StoreOperation>()
-  /** Bytes of keys and values recorded since the last call of `changes`. */
+  /** The `memoryOf` the operations recorded since the last call of `changes`. */
   bytes = 0
   /** Number of the last group passed to `note`. */
   lastGroup = 0
 
-  constructor(store: Pick<Store, 'page' | 'flush'>) {
+  /** `onPageDeleted` can take the `changes` during a `match`, which may find any number of rows that the owner lacks. */
+  constructor(store: Pick<Store, 'page' | 'flush'>, onPageDeleted: () => Promise<void>) {
     this.#store = store
+    this.#onPageDeleted = onPageDeleted
     this.#pages = readReplicated(store)
   }
 
@@ -51,6 +64,7 @@ export class ReplicaResync {
    */
   async match(rows: readonly IndexRow[], isLast: boolean): Promise<readonly string[]> {
     if (!this.#isBegun) await this.#begin()
+    this.#touched.onIndexFrame()
     const needed: string[] = []
     for (const row of rows) {
       // Comparing the keys first saves an await per row where both sides have the same keys.
@@ -85,13 +99,15 @@ export class ReplicaResync {
       const absent = this.#page[this.#at]?.[0]
       if (absent === undefined || (key !== undefined && compareUtf8(absent, key) >= 0)) return
       if (!this.#touched.has(absent)) this.#change({ type: 'del', key: absent })
-      if (++this.#at === this.#page.length) await this.#nextPage()
+      if (++this.#at < this.#page.length) continue
+      await this.#onPageDeleted()
+      await this.#nextPage()
     }
   }
 
   #change(operation: StoreOperation): void {
     this.#changes.set(operation.key, operation)
-    this.bytes += operation.key.length + (operation.type === 'put' ? operation.value.length : 0)
+    this.bytes += memoryOf(operation)
   }
 
   async #nextPage(): Promise<void> {

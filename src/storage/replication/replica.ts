@@ -1,12 +1,13 @@
 import { errorMessage } from '../../../core/errors.ts'
 import type { Incarnation } from '../../../core/ids.ts'
 import { isObject, tryParseJson } from '../../../core/json-value.ts'
+import { limits } from '../../../core/limits.ts'
 import type { Random } from '../../../core/ports/random.ts'
 import type { Store, StoreOperation } from '../../../core/ports/storage/store.ts'
 import { type StorePosition, isStorePosition } from '../../../core/store-position.ts'
 import { inheritedChangeLog } from './change-log.ts'
 import { RecentGroups } from './recent-groups.ts'
-import { ReplicaResync } from './replica-resync.ts'
+import { memoryOf, ReplicaResync } from './replica-resync.ts'
 import {
   type ReplicationFrame,
   type ReplicaState,
@@ -28,6 +29,13 @@ interface StoredState extends ReplicaState {
   readonly run?: string | undefined
   /** The replica's position (see `positionOf`) before `distrust` reset it. */
   readonly was?: string | undefined
+}
+
+interface UncommittedWrite {
+  readonly sequence: number
+  /** The state to report once it is committed; undefined for a part of a resync. */
+  readonly state: ReplicaState | undefined
+  readonly bytes: number
 }
 
 export interface OwnerLink {
@@ -59,8 +67,9 @@ export class Replica {
   readonly #options: ReplicaOptions
   #state: StoredState
   #recent: RecentGroups
-  /** States that are appended to the store but not yet committed, in order. */
-  readonly #uncommitted: { readonly sequence: number; readonly state: ReplicaState }[] = []
+  /** The writes that are appended to the store but not yet committed, in order. */
+  readonly #uncommitted: UncommittedWrite[] = []
+  #uncommittedBytes = 0
   /** Operations of a group whose last frame has not arrived yet. */
   #parts: StoreOperation[] = []
   #resync: ReplicaResync | undefined
@@ -188,13 +197,17 @@ export class Replica {
   #beginResync(): void {
     this.#parts = []
     this.#resync?.close()
-    this.#resync = new ReplicaResync(this.store)
+    const resync: ReplicaResync = new ReplicaResync(this.store, () => this.#catchUp(resync))
+    this.#resync = resync
   }
 
   #takeGroup(number: number, operations: readonly StoreOperation[]): void {
     if (this.#resync !== undefined) {
       this.#resync.note(number, operations)
       this.#spillIfLarge(this.#resync)
+      // Groups are not confirmed during a resync, so the owner cannot pace them.
+      if (this.#uncommittedBytes > limits.replicaBacklogBytesMax)
+        this.#link?.fail('the disk of the replica cannot keep up with its resync')
     } else if (number > this.#state.number) {
       this.#write({ ...this.#state, number }, operations)
       this.#recent.add(number, operations)
@@ -214,31 +227,47 @@ export class Replica {
     const link = this.#link
     try {
       const needed = await resync.match(rows, isLast)
-      if (this.#resync !== resync) return
-      this.#spillIfLarge(resync)
-      link?.reply(encodeControl({ type: 'need', keys: needed }))
+      await this.#catchUp(resync)
+      if (this.#resync === resync) link?.reply(encodeControl({ type: 'need', keys: needed }))
     } catch (error) {
       if (this.#resync === resync) link?.fail(errorMessage(error))
     }
   }
 
-  /** Writes the pending resync changes if they have reached `changesBytesMax`. Such a write makes the replica incomplete. */
+  /** Waits for the disk, so that a resync proceeds no faster than its changes are written. */
+  async #catchUp(resync: ReplicaResync): Promise<void> {
+    if (this.#resync !== resync) return
+    this.#spillIfLarge(resync)
+    await this.store.flush()
+  }
+
+  /** Writes the pending resync changes if they have reached `changesBytesMax`, which makes the replica incomplete, or if it is so already. */
   #spillIfLarge(resync: ReplicaResync): void {
-    if (resync.bytes < this.#options.changesBytesMax) return
+    if (resync.bytes < (this.name === '' ? 1 : this.#options.changesBytesMax)) return
     this.#state = INCOMPLETE
-    this.store.append([{ type: 'del', key: STATE_KEY }, ...resync.changes()])
+    this.#append([{ type: 'del', key: STATE_KEY }, ...resync.changes()], undefined)
   }
 
   #write(state: StoredState, operations: readonly StoreOperation[]): void {
     this.#state = state
-    const sequence = this.store.append([...operations, stateRow(state, this.store, this.#options)])
-    this.#uncommitted.push({ sequence, state })
+    this.#append([...operations, stateRow(state, this.store, this.#options)], state)
+  }
+
+  #append(batch: readonly StoreOperation[], state: ReplicaState | undefined): void {
+    let bytes = 0
+    for (const operation of batch) bytes += memoryOf(operation)
+    this.#uncommitted.push({ sequence: this.store.append(batch), state, bytes })
+    this.#uncommittedBytes += bytes
   }
 
   #onCommitted(upTo: number): void {
     const open = this.#uncommitted.findIndex(({ sequence }) => sequence > upTo)
-    const done = this.#uncommitted.splice(0, open < 0 ? this.#uncommitted.length : open).at(-1)
-    if (done !== undefined) this.#link?.reply(encodeState(done.state))
+    let last: ReplicaState | undefined
+    for (const { state, bytes } of this.#uncommitted.splice(0, open < 0 ? this.#uncommitted.length : open)) {
+      this.#uncommittedBytes -= bytes
+      last = state ?? last
+    }
+    if (last !== undefined) this.#link?.reply(encodeState(last))
   }
 }
 

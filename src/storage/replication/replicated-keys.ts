@@ -34,8 +34,8 @@ export async function deleteReplicated(store: Store): Promise<void> {
       KEPT.includes(key) ? [] : [{ type: 'del', key }],
     )
     if (batch.length > 0) store.append(batch)
+    await store.flush()
   }
-  await store.flush()
 }
 
 /** A 64-bit checksum of a value, by which a resync compares rows without sending them. */

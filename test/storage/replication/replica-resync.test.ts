@@ -20,7 +20,7 @@ describe('ReplicaResync', () => {
       fingerprint: fingerprint(changed.includes(row) ? NEW : OLD),
     }))
 
-    const resync = new ReplicaResync(store)
+    const resync = new ReplicaResync(store, () => Promise.resolve())
     const needed = [
       ...(await resync.match(index.slice(0, 2500), false)),
       ...(await resync.match(index.slice(2500), true)),
