@@ -25,7 +25,7 @@ export class QueueRows {
     const writer = this.#writer
     const isNew = rows.addPosition(message.position)
     const key = queuedKey(rows.prefix, message.position)
-    const shared = this.#payloads.put(message.publication)
+    const shared = this.#payloads.put(rows, message.publication)
     const reference = shared && {
       ...shared,
       propertyBytes: shared.length - message.publication.payload.length,

@@ -74,6 +74,16 @@ describe('shared payloads in the session journal', () => {
     await store.flush()
   }
 
+  it('are referred to by a bounded number of the messages in one queue, however long it is', async () => {
+    const reading = Buffer.alloc(2048, 'reading')
+    const length = 8300
+    for (let position = 0; position < length; position++) journal.enqueue('a', queued(position, reading))
+    // The first message, the shared payload, and the messages after 8,192 references.
+    assert.equal(await store.copiesOf(reading), length - 8192 + 1)
+    const [last] = await journal.readQueue('a', length - 1, 1)
+    assert.deepEqual(last && 'publication' in last && Buffer.from(last.publication.payload), reading)
+  }).timeout(60_000)
+
   it('shares large properties too, and reads them back', async () => {
     const record = (): QueuedRecord => {
       const small = queued(0, Buffer.from('small'))

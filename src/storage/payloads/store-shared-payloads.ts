@@ -16,6 +16,8 @@ import { decodePayload, encodePayload, payloadKey, PAYLOADS_PREFIX } from './pay
 
 /** A shared payload takes about 300 bytes of heap. Beyond this number, further medium-sized ones are not shared. */
 const MEDIUM_PAYLOADS_MAX = 100_000
+/** Each reference takes heap, so a session's further messages keep their payloads in their own rows. */
+const REFERENCES_PER_SESSION_MAX = 8192
 /** A read of a queue ends once it has this many bytes of shared payloads. */
 const READ_BYTES = 1024 * 1024
 
@@ -74,7 +76,9 @@ export class StoreSharedPayloads implements SharedPayloads {
   }
 
   /** Stores the payload unless it is stored already. Returns undefined if it belongs in the message's row instead. */
-  put(publication: Publication): SharedPayload | undefined {
+  put(rows: SessionRows, publication: Publication): SharedPayload | undefined {
+    if (this.#references.size > 0 && this.#referenceCountOf(rows) >= REFERENCES_PER_SESSION_MAX)
+      return undefined
     const bytes = this.#bodies.join(publication)
     const digest = this.#digests.of(bytes, publication, true)
     if (digest === undefined) return undefined
@@ -91,6 +95,10 @@ export class StoreSharedPayloads implements SharedPayloads {
     if (payload.buffer?.deref() !== bytes) payload.buffer = new WeakRef(bytes)
     payload.expiresAtMs = Math.max(payload.expiresAtMs, publication.expiresAtMs ?? Infinity)
     return payload
+  }
+
+  #referenceCountOf(rows: SessionRows): number {
+    return this.#references.get(rows)?.size ?? 0
   }
 
   /** Call after a message's row was written, with the result of `put`. */
