@@ -11,6 +11,7 @@ import {
   encodeQueued,
   encodeReceived,
   encodeSession,
+  isTombstone,
 } from '../storage/session-record-codec.ts'
 import { CLEAN_WILLS_PREFIX } from '../storage/store-clean-will-journal.ts'
 
@@ -33,7 +34,7 @@ export async function* sessionBatches(store: Store): AsyncGenerator<readonly Ses
       if (!SESSION_ROW.test(key)) continue
       const { clientId } = parseKey(key)
       const row = { ...decodeSession(key, value, clientId), key, clientId }
-      if (row.isOver || row.session.departure?.isHandedOver === true) continue
+      if (row.isOver || isTombstone(row) || row.session.departure?.isHandedOver === true) continue
       if (batch.push(row) < BATCH_SESSIONS) continue
       yield batch
       batch = []

@@ -15,9 +15,9 @@ import { corrupt } from './record-seal.ts'
  *   session/<client>/5/<inc>-<number>    the decimal id of a delivered message that may arrive again
  *   session/<client>/~0 … ~5             the same rows in the second slot; the third slot uses ~~, and so on
  *
- * The active session, a staged session (one that is migrating here) and each set of orphaned shared-subscription messages occupy
- * separate slots; the record at 0 says which is which. Activating a staged session, or orphaning the messages of an ended one,
- * therefore rewrites no messages.
+ * The active session, a staged session (one that is migrating here), each set of orphaned shared-subscription messages and each deleted
+ * session's remaining messages occupy separate slots; the record at 0 says which is which. Activating a staged session, orphaning the
+ * messages of an ended one, or replacing a session therefore rewrites no messages.
  *
  * `<client>` is the client id percent-encoded: it contains no `/`, so each client's keys are contiguous and never a prefix of
  * another client's. The filter is the rest of the key, unescaped.

@@ -83,6 +83,23 @@ export function encodeSession(
   return seal(key, bytes)
 }
 
+/** The origin of a tombstone, which is no valid node id. */
+const DELETED: StagedOrigin = { nodeId: '(deleted)', token: { epoch: 0, revision: 0 } }
+
+/**
+ * Encodes the record that replaces a deleted session's until its queued messages are deleted too. It has the form of a staged session with
+ * the lowest token, whose migration no ownership record confirms, so that a release without tombstones discards the messages as well.
+ */
+export function encodeTombstone(key: string): Uint8Array {
+  const record = { token: DELETED.token, expiryIntervalSeconds: 0, disconnectedAtMs: undefined }
+  return encodeSession(key, record, { staged: DELETED })
+}
+
+/** Takes a result of `decodeSession`, or a session that was loaded from it. */
+export function isTombstone({ staged }: { readonly staged?: StagedOrigin | undefined }): boolean {
+  return staged?.nodeId === DELETED.nodeId
+}
+
 export function decodeSession(
   key: string,
   record: Uint8Array,

@@ -72,14 +72,18 @@ export class SessionRows {
     return evicted
   }
 
-  /** Returns the operations that delete all rows, starting with the session record. */
+  /** Returns the operations that delete all rows, starting with the session record. For a long queue, see `DeletedQueues`. */
   deletes(): StoreOperation[] {
-    const { prefix, positions, received, known } = this
-    const batch: StoreOperation[] = [
-      { type: 'del', key: sessionKey(prefix) },
-      ...this.subscriptions.deletes(prefix),
-    ]
+    const { prefix, positions } = this
+    const batch: StoreOperation[] = [{ type: 'del', key: sessionKey(prefix) }, ...this.deletesBesideQueue()]
     for (const position of positions ?? []) batch.push({ type: 'del', key: queuedKey(prefix, position) })
+    return batch
+  }
+
+  /** Returns the operations that delete all rows except the session record and the queued messages. */
+  deletesBesideQueue(): StoreOperation[] {
+    const { prefix, received, known } = this
+    const batch = this.subscriptions.deletes(prefix)
     for (const packetId of received ?? []) batch.push({ type: 'del', key: receivedKey(prefix, packetId) })
     for (const key of known ?? []) batch.push({ type: 'del', key })
     if (this.hasWill) batch.push({ type: 'del', key: willKey(prefix) })

@@ -3,6 +3,7 @@ import { payloadKey, PAYLOADS_PREFIX } from '../payloads/payload-rows.ts'
 import { corrupt, DamagedRecordError } from '../record-seal.ts'
 import { SESSIONS_PREFIX } from '../session-keys.ts'
 import { SessionLoader, type LoadedSession, type ResolveReference } from '../session-loader.ts'
+import { isTombstone } from '../session-record-codec.ts'
 import { ALL_KEYS, pagesIn } from '../../../core/key-ranges.ts'
 import { compareTokens } from '../../../core/ids.ts'
 import { isDamaged } from './row-kinds.ts'
@@ -19,7 +20,7 @@ export async function discardDamagedRows(store: Store, onDiscarded: (key: string
   /** The last active and the last staged session. A client's sessions are adjacent. */
   const previous = new Map<boolean, LoadedSession>()
   const keepNewer = (loaded: LoadedSession): void => {
-    if (loaded.isOver) return
+    if (loaded.isOver || isTombstone(loaded.stored)) return
     const isStaged = loaded.stored.staged !== undefined
     const other = previous.get(isStaged)
     const { clientId, token } = loaded.stored.session
@@ -36,10 +37,13 @@ export async function discardDamagedRows(store: Store, onDiscarded: (key: string
     return row
   }
   const loader = new SessionLoader(keepNewer, requirePayload, 0, true)
-  for await (const page of pagesIn(store, ALL_KEYS))
+  for await (const page of pagesIn(store, ALL_KEYS)) {
     for (const row of page)
       if (isDamaged(...row) || !isLoadable(loader, row)) discard([{ type: 'del', key: row[0] }])
       else if (row[0].startsWith(PAYLOADS_PREFIX)) payloads.add(row[0])
+    // The loss of a session's record discards its whole queue, whose deletes must not pile up in memory.
+    await store.flush()
+  }
   loader.finish()
   await store.flush()
 }
