@@ -7,6 +7,7 @@ import { JournalWriter } from '../../src/storage/journal-writer.ts'
 import type { LevelStore } from '../../src/storage/level-store.ts'
 import { StoreOutboxJournal } from '../../src/storage/store-outbox-journal.ts'
 import { openLevelStore, temporaryDir } from '../storage/harnesses.ts'
+import { collect } from '../support/collect.ts'
 import { publication } from './support/forwarding-node.ts'
 
 const LENGTH = 40_000
@@ -30,10 +31,10 @@ describe('a long outbox', function () {
 
   const journal = (): StoreOutboxJournal => new StoreOutboxJournal(new JournalWriter(store))
   const positionsOf = async (publisher: string): Promise<number[]> =>
-    (await Array.fromAsync(outbox.readOf(publisher))).map(({ position }) => position)
+    (await collect(outbox.readOf(publisher))).map(({ position }) => position)
   const keysUnder = async (prefix: string): Promise<string[]> => {
     await store.flush()
-    return (await Array.fromAsync(rowsUnder(store, prefix))).map(([key]) => key)
+    return (await collect(rowsUnder(store, prefix))).map(([key]) => key)
   }
 
   beforeEach(async () => {
