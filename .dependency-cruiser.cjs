@@ -2,7 +2,7 @@
 const cores = ['src/mqtt', 'src/storage', 'src/mesh', 'src/listeners', 'gossip', 'coordination', 'routing']
 
 const otherFolders =
-  'admin|auth|backup|config|data-tools|embedding|health|listeners|managed-etcd|mesh|mqtt|node|observability|postgres|schemas|storage|system|webhooks|workers'
+  'admin|auth|backup|config|data-tools|embedding|health|http|listeners|managed-etcd|mesh|mqtt|node|observability|postgres|schemas|storage|system|webhooks|workers'
 
 /** Every remaining folder of src is a feature above the MQTT core. Like the cores, features run in the simulator, except for their adapters. */
 const features = `^src/(?!(?:${otherFolders})/)[^/]+/`
@@ -28,6 +28,7 @@ const vendors = [
   { names: 'pg|@platformatic', only: '^src/connectors/sinks/(postgres|kafka)-[a-z]+\\.ts$|^src/postgres/' },
   { names: '@marcbachmann|ajv|ajv-formats', only: '^src/rules/pipeline/' },
   { names: 're2js', only: '^src/(rules/pipeline|auth/emqx)/' },
+  { names: 'undici', only: '^src/http/' },
   { names: 'jose', only: '^src/auth/' },
   { names: 'ws', only: '^src/listeners/' },
   {
@@ -46,13 +47,14 @@ const layers = {
   connectors: 'config',
   webhooks: 'config',
   health: '(?!health/|schemas/)[^/]+',
+  http: '(?!http/)[^/]+',
   schemas: '(?!schemas/)[^/]+',
 }
 
 /** The only files in src/node that may import adapters. */
 const wiring = '^src/node/wiring/'
 const adapters = [
-  '^src/(storage|mesh|listeners|admin|system|config|observability|webhooks|postgres|backup|managed-etcd|data-tools)/',
+  '^src/(storage|mesh|listeners|admin|system|config|http|observability|webhooks|postgres|backup|managed-etcd|data-tools)/',
   '^coordination/(etcd|embedded)/|^gossip/gossipsub-adapter\\.ts$',
   featureAdapters,
 ].join('|')
@@ -157,7 +159,7 @@ module.exports = {
       from: { path: '^src/auth/' },
       to: {
         path: '^(src|gossip|coordination|routing)/',
-        pathNot: '^src/(auth|postgres)/|^src/system/free-heap\\.ts$',
+        pathNot: '^src/(auth|http|postgres)/|^src/system/free-heap\\.ts$',
       },
     },
     {

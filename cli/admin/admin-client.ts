@@ -1,13 +1,17 @@
-import type { IncomingMessage } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { GrapevineError } from '../../core/errors.ts'
 import { isObject, isString, objectOf } from '../../core/json-value.ts'
 import { toHttpUrl } from '../../src/config/host-port.ts'
+import { HttpClient, type IncomingResponse } from '../../src/http/http-client.ts'
 import { requestOf, requiredFields, type Operation } from '../../src/schemas/admin/operation.ts'
 import { AdminAccessError, connectionError } from './connection-errors.ts'
-import { sendRequest } from './http-request.ts'
+import { followRedirects } from './redirects.ts'
 
 const TIMEOUT_MS = 5000
+/** Ends a download from a node that has stalled. */
+const IDLE_TIMEOUT_MS = 300_000
+/** Some firewalls refuse a request without a user agent, and a proxy may compress unless it is told not to. */
+const DEFAULT_HEADERS = { 'user-agent': 'node', accept: '*/*', 'accept-encoding': 'identity' }
 const isApiError = objectOf({ error: objectOf({ code: isString, message: isString }) })
 
 /** HTTP client for a node's admin API. */
@@ -16,6 +20,7 @@ export class AdminClient {
   readonly #token: string | undefined
   readonly #ca: string | undefined
   readonly #prefix: string
+  #http: HttpClient | undefined
 
   /** `ca` holds the PEM certificates that replace Node's default CAs. */
   constructor(url: string, token: string | undefined, ca?: string, prefix = '') {
@@ -55,11 +60,11 @@ export class AdminClient {
   call<Input extends object, View>(operation: Operation<Input, View>, input: NoInfer<Input>): Promise<View>
   async call(operation: Operation, input = {}): Promise<unknown> {
     checkPathNames(operation, input)
-    let response: IncomingMessage
+    let response: IncomingResponse
     let answer: unknown
     try {
       response = await this.#send(operation, input, AbortSignal.timeout(operation.timeoutMs ?? TIMEOUT_MS))
-      answer = await json(response)
+      answer = await json(response.body)
     } catch (error) {
       throw connectionError(this.url, error)
     }
@@ -77,18 +82,25 @@ export class AdminClient {
       throw connectionError(this.url, error)
     })
     if (isOk(response) && response.headers['content-type'] === 'application/gzip')
-      return { body: response, headers: new Headers(response.headers as Record<string, string>) }
-    return this.#fail(response, await json(response).catch(() => undefined))
+      return { body: response.body, headers: new Headers(response.headers as Record<string, string>) }
+    return this.#fail(response, await json(response.body).catch(() => undefined))
   }
 
-  #send(operation: Operation, input: object, signal: AbortSignal | undefined): Promise<IncomingMessage> {
+  #send(operation: Operation, input: object, signal: AbortSignal | undefined): Promise<IncomingResponse> {
     const { method, url, body } = requestOf(operation, input)
     // A token from a file or a Kubernetes secret often ends with a newline.
     const headers = this.#token === undefined ? {} : { authorization: `Bearer ${this.#token.trimEnd()}` }
-    return sendRequest(new URL(this.#prefix + url, this.url), { method, headers, ca: this.#ca, signal }, body)
+    this.#http ??= adminHttpClient(new URL(this.url), this.#ca)
+    return followRedirects(this.#http, {
+      url: new URL(this.#prefix + url, this.url),
+      method,
+      headers,
+      body,
+      signal,
+    })
   }
 
-  #fail({ statusCode }: IncomingMessage, answer: unknown): never {
+  #fail({ statusCode }: IncomingResponse, answer: unknown): never {
     const fault = isApiError(answer) ? answer.error : undefined
     if (statusCode === 401 && fault !== undefined && /^the (JWT|cluster has replaced)/.test(fault.message))
       throw new AdminAccessError(`${this.url}: ${fault.message}`)
@@ -111,11 +123,23 @@ export class AdminClient {
   }
 }
 
+/** As with curl, `ca` may be an intermediate CA or the server's own certificate. */
+export function adminHttpClient(url: URL, ca: string | undefined): HttpClient {
+  const tls = { ca, allowPartialTrustChain: ca !== undefined }
+  return new HttpClient({
+    url,
+    tls,
+    headers: DEFAULT_HEADERS,
+    timeoutMs: IDLE_TIMEOUT_MS,
+    isLoopbackDirect: true,
+  })
+}
+
 function isHttps(url: string): boolean {
   return url.startsWith('https://')
 }
 
-function isOk({ statusCode = 0 }: IncomingMessage): boolean {
+function isOk({ statusCode }: IncomingResponse): boolean {
   return statusCode >= 200 && statusCode < 300
 }
 

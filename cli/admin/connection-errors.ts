@@ -1,4 +1,5 @@
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { failureOf } from '../../src/http/http-client.ts'
 
 /** The token, scheme or certificate is wrong, so a retry would not help. */
 export class AdminAccessError extends GrapevineError {
@@ -13,10 +14,9 @@ export function connectionError(url: string, error: unknown): GrapevineError {
   const code = systemErrorCode(error)
   const fault = tlsFault(code ?? '', error)
   if (fault !== undefined) return new AdminAccessError(`${url} ${fault}`, error)
-  const reason = code === 'ABORT_ERR' ? errorMessage((error as Error).cause) : (code ?? errorMessage(error))
   return new GrapevineError(
     'ADMIN_UNREACHABLE',
-    `no node answers at ${url} (${reason}); check that it is running, or set its admin address with --admin URL`,
+    `no node answers at ${url} (${failureOf(error)}); check that it is running, or set its admin address with --admin URL`,
     { cause: error },
   )
 }

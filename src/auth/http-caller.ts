@@ -1,17 +1,12 @@
-import { once } from 'node:events'
-import type { Agent, IncomingHttpHeaders, IncomingMessage } from 'node:http'
-import { Agent as HttpsAgent, request as httpsRequest } from 'node:https'
-import { connect as connectTcp, isIP } from 'node:net'
-import { connect as connectTls, createSecureContext, getCACertificates, type SecureContext } from 'node:tls'
+import type { IncomingHttpHeaders } from 'node:http'
+import { createSecureContext, getCACertificates } from 'node:tls'
 import { decodePem } from '../../core/decode-text.ts'
-import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { errorMessage, GrapevineError } from '../../core/errors.ts'
 import { replacePathTokens } from '../../core/logging/redaction.ts'
 import type { Clock } from '../../core/ports/clock.ts'
+import { HttpClient, failureOf, type IncomingResponse } from '../http/http-client.ts'
 import { KEY_FILE_BYTES_MAX, readLimitedFile } from './auth-file.ts'
 import { FORM_TYPE, type HttpRequest } from './http-request-template.ts'
-
-// eslint-disable-next-line no-restricted-globals -- an import of node:http would also load its WebSocket client
-const { Agent: HttpAgent, request: httpRequest } = process.getBuiltinModule('node:http')
 
 /** Reads `auth.caFile`. Rejects with AUTH_FILE_INVALID. */
 export async function readCaFile(path: string | undefined): Promise<string | undefined> {
@@ -31,7 +26,6 @@ export async function readCaFile(path: string | undefined): Promise<string | und
 }
 
 const CONNECTIONS_MAX = 64
-const IDLE_MS = 30_000
 const RESPONSE_BYTES_MAX = 1024 * 1024
 /** Time allowed for a response body that is only read so that its connection can be reused. */
 const DISCARD_MS_MAX = 250
@@ -59,33 +53,30 @@ export interface HttpResponse {
 /** The server has responded, but with a redirect or an unusable body. */
 export class InvalidResponse extends Error {}
 
-/** An HTTP client for one service, with a keep-alive connection pool. Redirects are not followed. */
+/** The requests to one service, each with a deadline and a limited response. Redirects are not followed. */
 export class HttpCaller {
   readonly #url: URL
   readonly #options: HttpCallerOptions
   readonly #clock: Clock
-  readonly #secureContext: SecureContext | undefined
-  readonly #agent: Agent
-  /** The agent for retries after a pooled connection was reset. It keeps no idle connections. */
-  readonly #retryAgent: Agent
-  #isClosed = false
+  readonly #client: HttpClient
 
   constructor(options: HttpCallerOptions, clock: Clock) {
     this.#url = new URL(options.url)
     this.#options = options
     this.#clock = clock
     // With `ca` instead of a context, Node would parse all root certificates for each connection.
-    const { ca, cert, key, connectionsMax = CONNECTIONS_MAX } = options
-    if ((ca ?? cert) !== undefined)
-      this.#secureContext = createSecureContext({
-        ca: ca && [...getCACertificates('default'), ca],
-        cert,
-        key,
-      })
-    const Agent = this.#url.protocol === 'https:' ? HttpsAgent : HttpAgent
-    const common = { maxSockets: connectionsMax, secureContext: this.#secureContext }
-    this.#agent = new Agent({ ...common, keepAlive: true, timeout: IDLE_MS, scheduling: 'lifo' })
-    this.#retryAgent = new Agent(common)
+    const { ca, cert, key, timeoutMs, connectionsMax = CONNECTIONS_MAX } = options
+    const secureContext =
+      (ca ?? cert) === undefined
+        ? undefined
+        : createSecureContext({ ca: ca && [...getCACertificates('default'), ca], cert, key })
+    this.#client = new HttpClient({
+      url: this.#url,
+      tls: { secureContext },
+      headers: { accept: 'application/json', 'user-agent': 'grapevine', ...options.headers },
+      timeoutMs,
+      connectionsMax,
+    })
   }
 
   /** The URL for logs and refusal reasons, without the query and path tokens, which may contain secrets. */
@@ -102,9 +93,8 @@ export class HttpCaller {
     hasJson = (status: number): boolean => status === 200,
   ): Promise<HttpResponse> {
     return this.#timed(async signal => {
-      const response = await this.#send(request ?? {}, signal)
-      const text = await textOf(response)
-      const { statusCode: status = 0, headers } = response
+      const { status, headers, body } = await this.#send(request ?? {}, signal)
+      const text = await textOf(body)
       if (status >= 300 && status < 400) {
         const target = headers.location === undefined ? null : URL.parse(headers.location, this.#url.href)
         throw new InvalidResponse(
@@ -123,38 +113,21 @@ export class HttpCaller {
     return this.#timed(async signal => {
       const response = await this.#send({ body, headers }, signal)
       const discardMs = Math.min(DISCARD_MS_MAX, this.#options.timeoutMs / 10)
-      const timer = this.#clock.schedule(discardMs, () => response.destroy())
-      const text = await textOf(response).catch(() => '')
+      const timer = this.#clock.schedule(discardMs, () => response.body.destroy())
+      const text = await textOf(response.body).catch(() => '')
       timer.cancel()
-      return { status: response.statusCode ?? 0, headers: response.headers, text }
+      return { status: response.status, headers: response.headers, text }
     })
   }
 
   /** Opens and closes a connection, with its TLS handshake, but sends no request. Rejects like `fetchJson`. */
   checkConnection(): Promise<void> {
-    const { protocol, hostname, port } = this.#url
-    const host = hostname.replace(/^\[|\]$/g, '')
-    const tls = { secureContext: this.#secureContext, servername: isIP(host) === 0 ? host : undefined }
-    const isTls = protocol === 'https:'
-    return this.#timed(async signal => {
-      const socket = isTls
-        ? connectTls({ host, port: Number(port || 443), ...tls })
-        : connectTcp({ host, port: Number(port || 80) })
-      try {
-        await once(socket, isTls ? 'secureConnect' : 'connect', { signal })
-      } catch (error) {
-        throw unreachable(error)
-      } finally {
-        socket.destroy()
-      }
-    })
+    return this.#timed(signal => this.#client.checkConnection(signal).catch(throwUnreachable))
   }
 
   /** Closes all open connections, which fails the requests on them. Later calls of `fetchJson` and `post` fail too. */
   close(): void {
-    this.#isClosed = true
-    this.#agent.destroy()
-    this.#retryAgent.destroy()
+    this.#client.close()
   }
 
   async #timed<T>(act: (signal: AbortSignal) => Promise<T>): Promise<T> {
@@ -171,40 +144,18 @@ export class HttpCaller {
     }
   }
 
-  #send(
-    message: Partial<Omit<HttpRequest, 'body'>> & { readonly body?: string | Buffer | undefined },
+  async #send(
+    {
+      url = this.#url.href,
+      headers,
+      body,
+    }: Partial<Omit<HttpRequest, 'body'>> & { readonly body?: string | Buffer | undefined },
     signal: AbortSignal,
-    agent = this.#agent,
-  ): Promise<IncomingMessage> {
-    const { url = this.#url, headers, body } = message
-    if (this.#isClosed) return Promise.reject(new Error('is no longer used'))
-    return new Promise((resolve, reject) => {
-      const send = this.#url.protocol === 'https:' ? httpsRequest : httpRequest
-      const request = send(url, {
-        method: body === undefined ? 'GET' : 'POST',
-        agent,
-        signal,
-        headers: {
-          accept: 'application/json',
-          'user-agent': 'grapevine',
-          ...(body !== undefined && {
-            'content-type': 'application/json',
-            'content-length': Buffer.byteLength(body),
-          }),
-          ...this.#options.headers,
-          ...headers,
-        },
-      })
-      request.on('response', resolve)
-      request.on('error', error => {
-        // The server may have closed this pooled connection and the other idle ones, so retry once on a new one.
-        const code = systemErrorCode(error)
-        if (request.reusedSocket && agent === this.#agent && (code === 'ECONNRESET' || code === 'EPIPE'))
-          this.#send(message, signal, this.#retryAgent).then(resolve, reject)
-        else reject(unreachable(error))
-      })
-      request.end(body)
-    })
+  ): Promise<Pick<HttpResponse, 'status' | 'headers'> & Pick<IncomingResponse, 'body'>> {
+    const response = await this.#client
+      .request({ url: new URL(url), method: body === undefined ? 'GET' : 'POST', headers, body, signal })
+      .catch(throwUnreachable)
+    return { status: response.statusCode, headers: response.headers, body: response.body }
   }
 }
 
@@ -217,18 +168,18 @@ function parseBody(text: string, contentType = 'no content type'): unknown {
   }
 }
 
-function unreachable(cause: unknown): Error {
-  return new Error(`cannot be reached (${systemErrorCode(cause) ?? errorMessage(cause)})`, { cause })
+function throwUnreachable(cause: unknown): never {
+  throw new Error(`cannot be reached (${failureOf(cause)})`, { cause })
 }
 
 function nameOf({ origin, pathname }: URL): string {
   return origin + replacePathTokens(pathname)
 }
 
-async function textOf(response: IncomingMessage): Promise<string> {
+async function textOf(body: AsyncIterable<Buffer>): Promise<string> {
   const chunks: Buffer[] = []
   let byteCount = 0
-  for await (const chunk of response as AsyncIterable<Buffer>) {
+  for await (const chunk of body) {
     byteCount += chunk.length
     if (byteCount > RESPONSE_BYTES_MAX)
       throw new InvalidResponse(`answered more than ${RESPONSE_BYTES_MAX} bytes`)

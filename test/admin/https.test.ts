@@ -9,7 +9,7 @@ import { text } from 'node:stream/consumers'
 import { connect as connectTls } from 'node:tls'
 import mqtt from 'mqtt'
 import { readCa } from '../../cli/admin/admin-options.ts'
-import { sendRequest } from '../../cli/admin/http-request.ts'
+import { adminHttpClient } from '../../cli/admin/admin-client.ts'
 import { parseConfig, type GrapevineNode, type NodeConfigInput } from '../../src/grapevine.ts'
 import { createAuthority, issueCertificate } from '../../src/managed-etcd/certificate-authority.ts'
 import { createNode } from '../../src/node/wiring/create-node.ts'
@@ -77,15 +77,17 @@ describe('admin.tls, admin.enabled and mqtt.enabled', function () {
 
   it('serves the API, dashboard, metrics and probes over HTTPS only', async () => {
     const { adminUrl } = await start('a', { tls })
+    const client = adminHttpClient(new URL(adminUrl), ca)
+    const statusOf = async (method: string, path: string, headers = {}): Promise<number> => {
+      const { statusCode, body } = await client.request({ url: new URL(path, adminUrl), method, headers })
+      await body.dump()
+      return statusCode
+    }
     for (const path of ['/', '/health', '/ready', '/metrics', '/api/v1/status']) {
-      const response = await sendRequest(new URL(path, adminUrl), { ca })
-      assert.equal(response.resume().statusCode, 200, path)
+      assert.equal(await statusOf('GET', path), 200, path)
       assert.equal((await fetch(adminUrl.replace('https', 'http') + path)).status, 426, path)
     }
-    const reloadFrom = async (origin: string) => {
-      const options = { ca, method: 'POST', headers: { origin } }
-      return (await sendRequest(new URL('/api/v1/reload', adminUrl), options)).resume().statusCode
-    }
+    const reloadFrom = (origin: string) => statusOf('POST', '/api/v1/reload', { origin })
     assert.deepEqual([await reloadFrom(adminUrl), await reloadFrom('https://other.example')], [200, 403])
     const env = { GRAPEVINE_ADMIN_CA: authority.caFile }
     await assertExit(runCli(['status', '--admin', new URL(adminUrl).host], env), 0, /https:\/\/127/)

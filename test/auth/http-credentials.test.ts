@@ -44,7 +44,7 @@ describe('HttpCredentials', () => {
     assert.match(verdict.detail, detail)
   }
 
-  it('posts credentials as JSON, and reuses one connection for consecutive logins', async () => {
+  it('posts credentials as JSON, and reuses its connections for consecutive logins', async () => {
     const source = await open({ headers: ['X-Api-Key=k=1'] })
     for (let i = 0; i < 10; i++) assert.equal((await verdictOn(source, device)).type, 'allowed')
     const [{ method, headers, json: body } = {}] = server.requests
@@ -57,7 +57,8 @@ describe('HttpCredentials', () => {
       password: 'sec"ret',
       peerhost: '127.0.0.1',
     })
-    assert.equal(server.connectionCount, 1)
+    // A connection is free again one turn after its response.
+    assert.ok(server.connectionCount <= 2, String(server.connectionCount))
   })
 
   it('fills in a custom request body', async () => {

@@ -5,7 +5,8 @@ import { createServer as createHttpsServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { json, text } from 'node:stream/consumers'
 import { AdminAccessError, connectionError } from '../../cli/admin/connection-errors.ts'
-import { sendRequest } from '../../cli/admin/http-request.ts'
+import { adminHttpClient } from '../../cli/admin/admin-client.ts'
+import { followRedirects } from '../../cli/admin/redirects.ts'
 import { createAuthority, issueCertificate } from '../../src/managed-etcd/certificate-authority.ts'
 
 describe('admin requests through a reverse proxy', () => {
@@ -29,8 +30,14 @@ describe('admin requests through a reverse proxy', () => {
   }
 
   async function send(url: string, method = 'POST') {
-    const options = { method, ca: authority.cert, headers: { authorization: 'Bearer secret' } }
-    return (await json(await sendRequest(new URL(url), options, '{}'))) as Record<string, string>
+    const request = {
+      url: new URL(url),
+      method,
+      headers: { authorization: 'Bearer secret' },
+      body: '{}',
+    }
+    const { body } = await followRedirects(adminHttpClient(request.url, authority.cert), request)
+    return (await json(body)) as Record<string, string>
   }
 
   before(async () => {

@@ -73,6 +73,7 @@ describe('grapevine start', () => {
       '@opentelemetry/api',
       '@platformatic/kafka',
       'pg',
+      'undici',
     ])
       assert(!packages.has(name), name)
   })

@@ -1,5 +1,4 @@
 /** Sends batches or single messages in POST requests, optionally signed like webhooks. docs/use/SINKS.md#http describes the formats. */
-import type { IncomingHttpHeaders } from 'node:http'
 import { HttpCaller } from '../../auth/http-caller.ts'
 import { errorMessage } from '../../../core/errors.ts'
 import type {
@@ -8,6 +7,7 @@ import type {
   DriverContext,
   SendFailure,
 } from '../../../core/ports/connectors.ts'
+import { retryAfterOf } from '../../http/retry-after.ts'
 import { propertiesOf } from '../../mqtt/wire/message-properties.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'
 import { messageView } from '../../webhooks/event-views.ts'
@@ -117,22 +117,6 @@ function outcomeOf(status: number, retryAfterMs: number | undefined): SendFailur
   if (REJECTED.includes(status)) return 'reject'
   if (status === 429 || retryAfterMs !== undefined) return 'throttled'
   return UNAUTHORIZED.includes(status) ? 'suspect' : 'failed'
-}
-
-/** Parses Retry-After, in seconds or as a date. A date is compared with the response's own Date header, in case the clocks differ. */
-function retryAfterOf(
-  { 'retry-after': value, date }: IncomingHttpHeaders,
-  nowMs: number,
-): number | undefined {
-  if (value === undefined) return undefined
-  if (/^\d+(\.\d+)?$/.test(value)) return Number(value) * 1000
-  const ms = parseHttpDate(value) - (parseHttpDate(date ?? '') || nowMs)
-  return Number.isNaN(ms) ? undefined : Math.max(0, ms)
-}
-
-/** HTTP dates are always in GMT, but the obsolete asctime format does not say so. Returns NaN for other text. */
-function parseHttpDate(text: string): number {
-  return /\d\d:\d\d:\d\d/.test(text) ? Date.parse(/\d\d:\d\d \d{4}$/.test(text) ? `${text} GMT` : text) : NaN
 }
 
 function batchEntry(message: ConnectorMessage): object {
