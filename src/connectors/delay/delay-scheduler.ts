@@ -29,6 +29,7 @@ const SWEEP_INTERVAL_MS = 1000
 const RETRY_MS = 1000
 /** Due messages that are examined in one turn, including those that are set aside for a slow subscriber. */
 const DUE_PER_TURN_MAX = 5000
+const DISCARDS_PER_COMMIT_MAX = 2048
 
 export interface DelayPorts extends ClockAndLogger {
   readonly nodeId: NodeId
@@ -138,11 +139,9 @@ export class DelayScheduler {
     if (storedCount > 0 || holdFrom < Infinity || this.#isLoading || !this.#ports.mayPublish())
       return undefined
     const levels = filter.split('/')
-    const count = this.#discard(({ delivery }) =>
+    return this.#discard(({ delivery }) =>
       levelsMatch(levels, headerOf(delivery.publication).topic.split('/')),
     )
-    await this.#ports.whenCommitted()
-    return count
   }
 
   #add(delivery: Delivery): void {
@@ -232,9 +231,15 @@ export class DelayScheduler {
     this.dispatcher.settle(this.#consumer, delivery, outcome)
   }
 
-  #discard(matches: (message: DelayedMessage) => boolean): number {
+  /** Resolves to the number of discarded messages once that is stored, or to undefined if the scheduler stops first. */
+  async #discard(matches: (message: DelayedMessage) => boolean): Promise<number | undefined> {
     const removed = [...this.#waiting.removeWhere(matches), ...this.#paused.removeWhere(matches)]
-    for (const message of removed) this.#settle(message, 'expired')
+    for (let start = 0; start < removed.length; start += DISCARDS_PER_COMMIT_MAX) {
+      if (this.#isStopped) return undefined
+      for (const message of removed.slice(start, start + DISCARDS_PER_COMMIT_MAX))
+        this.#settle(message, 'expired')
+      await this.#ports.whenCommitted()
+    }
     return removed.length
   }
 
@@ -247,7 +252,7 @@ export class DelayScheduler {
     if (!this.#ports.mayPublish()) return
     const registry = this.#ports.tenants()
     const deleted = new Set([...this.#tenants.values()].filter(tenant => isDeleted(tenant, registry)))
-    if (deleted.size > 0) this.#discard(({ usage }) => usage !== undefined && deleted.has(usage))
+    if (deleted.size > 0) void this.#discard(({ usage }) => usage !== undefined && deleted.has(usage))
     this.#scheduleWake()
   }
 }
