@@ -7,7 +7,7 @@ import type { QueueReaders } from './queue-readers.ts'
 import type { QueueSession } from './queue-session.ts'
 
 interface DispatcherState {
-  readonly items: { readonly oldest: Item | undefined; values(): Iterable<Item> }
+  readonly items: { readonly oldest: Item | undefined; values(): IteratorObject<Item> }
   readonly unheldItems: () => Iterable<Item>
   readonly consumers: QueueConsumers
   readonly readers: QueueReaders
@@ -59,7 +59,7 @@ export class PartitionMonitor {
 
   /** Returns up to `messagesMax` of the oldest messages that are in memory, without removing them. */
   peek(messagesMax: number): readonly QueueMessage[] {
-    const tried = Array.from(this.#state.items.values(), item => {
+    const tried = Array.from(this.#state.items.values().take(messagesMax), item => {
       const { position, attempt, publication } = item
       const state = this.#stateOf(item)
       return { position, attempts: item.holder || item.isParked ? attempt : attempt - 1, state, publication }

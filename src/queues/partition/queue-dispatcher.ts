@@ -27,14 +27,19 @@ import { metadataOf } from './message-metadata.ts'
 import { PartitionMonitor } from './partition-monitor.ts'
 import { QueueReaders, type ReadersPorts } from './queue-readers.ts'
 import type { QueueSession } from './queue-session.ts'
+import { RetrySchedule } from './retry-schedule.ts'
 import { itemOf, QueueConsumers, retryDelayMs, type Consumer, type Item } from './queue-consumers.ts'
 import { OrderedInflightTable } from '../../mqtt/session/inflight-table.ts'
 
 const SWEEP_MS = 1000
 const IN_FLIGHT_MAX = 1_000_000
+/** A queue stops reading ahead when the messages that wait for a retry or a transfer take this much memory. Its partitions share it. */
+const UNHELD_BYTES_MAX = 64 * 1024 * 1024
+/** The memory that a message in flight takes beyond its `queuedBytes`, roughly. */
+const ITEM_OVERHEAD_BYTES = 1024
 /** An ordered queue stops reading ahead when this many messages wait for an earlier message with the same key. */
 const BLOCKED_MAX = 1000
-/** Most messages that a replaced or orphaned partition passes on at a time. */
+/** Most messages that a replaced or orphaned partition passes on at a time, and most refused transfers that a sweep repeats. */
 const TRANSFERS_MAX = 1000
 /** Delay before a message is offered again after a consumer declined the last delivery that `deliveriesMax` allows. */
 const DECLINED_MS = 250
@@ -58,8 +63,9 @@ export class QueueDispatcher implements SessionClient {
   readonly #ports: DispatcherPorts
   readonly #declaration: () => QueueDeclaration
   readonly #items = new OrderedInflightTable<Item>()
-  /** Items awaiting delivery, sorted by `dueMs`. */
-  #retries: Item[] = []
+  readonly #retries = new RetrySchedule()
+  /** The position from which the next sweep repeats refused transfers. */
+  #repeatFrom = 0
   readonly #consumers: QueueConsumers
   /** Schedules one delivery round for the end of this event loop turn. */
   readonly #wake: () => void
@@ -199,7 +205,7 @@ export class QueueDispatcher implements SessionClient {
 
   /** True if a message waits in the session or a retry is due. */
   get #isWaiting(): boolean {
-    return this.session.queue.waitingCount > 0 || (this.#retries[0]?.dueMs ?? Infinity) <= this.#nowMs
+    return this.session.queue.waitingCount > 0 || (this.#retries.first?.dueMs ?? Infinity) <= this.#nowMs
   }
 
   /**
@@ -214,9 +220,9 @@ export class QueueDispatcher implements SessionClient {
   }
 
   canSendAcknowledged(): boolean {
-    if (!this.#mayDeliver || this.#order.blockedCount >= BLOCKED_MAX) return false
+    if (!this.#mayDeliver || this.#order.blockedCount >= BLOCKED_MAX || this.#isClogged) return false
     // The last delivery that `deliveriesMax` allows needs an idle consumer, so no new messages are sent while such a delivery is due.
-    const [retry] = this.#retries
+    const retry = this.#retries.first
     const isRetryWaiting = retry !== undefined && retry.isLast && retry.dueMs <= this.#nowMs
     if (this.#successorQueue !== undefined) return this.#items.size < TRANSFERS_MAX
     if (!isRetryWaiting && this.#hasCredit(false)) return true
@@ -224,6 +230,14 @@ export class QueueDispatcher implements SessionClient {
     const publication = this.session.queue.peek()?.publication
     if (publication === undefined) return false
     return this.session.isExpired(publication) || this.#isExhausted({ publication })
+  }
+
+  /** True if too many messages have failed. Their size is estimated from that of all messages in flight. */
+  get #isClogged(): boolean {
+    const { size } = this.#items
+    const itemBytes = ITEM_OVERHEAD_BYTES + this.session.queue.inflightBytes / Math.max(1, size)
+    const bytesMax = UNHELD_BYTES_MAX / (this.#declaration().part?.count ?? 1)
+    return size * itemBytes >= bytesMax && (size - this.#consumers.heldCount) * itemBytes >= bytesMax
   }
 
   /** A queue's session sends only at QoS 1. */
@@ -275,17 +289,16 @@ export class QueueDispatcher implements SessionClient {
     this.#consumers.clear()
     this.#items.clear()
     this.#counter.clear()
-    this.#retries = []
+    this.#retries.clear()
   }
 
   #deliverRetries(): void {
-    while (this.#mayDeliver && this.#retries[0] !== undefined && this.#retries[0].dueMs <= this.#nowMs) {
-      const [item] = this.#retries
-      item.isDue = false // keeps `#complete` from removing the item, which is shifted below
+    while (this.#mayDeliver) {
+      const item = this.#retries.first
+      if (item === undefined || item.dueMs > this.#nowMs) return
       if (this.session.isExpired(item.publication)) this.#complete(item, 'expired')
-      else item.isDue = !this.#offer(item)
-      if (item.isDue) return
-      this.#retries.shift()
+      else if (this.#offer(item)) this.#retries.remove(item)
+      else return
     }
   }
 
@@ -377,7 +390,7 @@ export class QueueDispatcher implements SessionClient {
 
   #complete(item: Item, how: 'done' | 'transferred' | 'dropped' | 'expired' | 'lost'): void {
     this.#consumers.release(item)
-    if (item.isDue) this.#retries = this.#retries.filter(other => other !== item)
+    this.#retries.remove(item)
     this.#releaseKey(item)
     this.#items.delete(item.position)
     if (how !== 'transferred' && how !== 'lost') this.monitor.count(how)
@@ -398,19 +411,16 @@ export class QueueDispatcher implements SessionClient {
 
   /** Discards the expired messages in flight that are neither with a consumer nor being transferred. */
   #expire(): void {
-    for (const item of this.#unheldItems()) {
-      if (item.isLeaving || !this.session.isExpired(item.publication)) continue
-      item.isDue = false // `#retries` is filtered once, below
-      this.#complete(item, 'expired')
-    }
-    this.#retries = this.#retries.filter(({ isDue }) => isDue)
+    const expired = [...this.#unheldItems()].filter(
+      ({ isLeaving, publication }) => !isLeaving && this.session.isExpired(publication),
+    )
+    // Completing an item schedules the next one of its key, which `#complete` then removes again if it has expired too.
+    this.#retries.removeAll(expired)
+    for (const item of expired) this.#complete(item, 'expired')
   }
 
   #schedule(item: Item, delayMs: number): void {
-    item.dueMs = this.#ports.clock.now() + delayMs
-    item.isDue = true
-    const index = this.#retries.findIndex(({ dueMs }) => dueMs > item.dueMs)
-    this.#retries.splice(index === -1 ? this.#retries.length : index, 0, item)
+    this.#retries.add(item, this.#ports.clock.now() + delayMs)
   }
 
   #requeue(consumer: Consumer): void {
@@ -425,7 +435,7 @@ export class QueueDispatcher implements SessionClient {
     const nowMs = this.#ports.clock.now()
     this.monitor.countDrops()
     this.#expire()
-    const { ackTimeoutMs, deadLetters, ackTopics, connector } = this.#declaration()
+    const { ackTimeoutMs, ackTopics, connector } = this.#declaration()
     for (const consumer of connector === undefined ? this.#consumers.all : []) {
       if (ackTopics === true) {
         for (const item of [...consumer.held.values()])
@@ -439,12 +449,20 @@ export class QueueDispatcher implements SessionClient {
       this.#refuse(oldest, 'again')
       this.#requeue(consumer)
     }
-    const next = this.#successorQueue ?? deadLetters
-    for (const item of this.#unheldItems()) {
-      if (!item.isParked || item.isLeaving) continue
+    this.#repeatTransfers()
+    this.#wake()
+  }
+
+  /** The parked messages take turns, so that those which are always refused delay no others. */
+  #repeatTransfers(): void {
+    const next = this.#successorQueue ?? this.#declaration().deadLetters
+    const parked = [...this.#unheldItems()].filter(
+      ({ isParked, isLeaving, position }) => isParked && !isLeaving && position >= this.#repeatFrom,
+    )
+    this.#repeatFrom = parked[TRANSFERS_MAX]?.position ?? 0
+    for (const item of parked.slice(0, TRANSFERS_MAX)) {
       if (next === undefined) this.#unpark(item)
       else this.#transfer(item, next)
     }
-    this.#wake()
   }
 }
