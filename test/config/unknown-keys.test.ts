@@ -52,6 +52,6 @@ describe('a configuration key that was removed', () => {
       urls: ['mqtt://127.0.0.1:1'],
       topics: [{ filter: 'a', direction: 'out' }],
     }
-    refuseUnknownKeys(parseConfig({ connectors: [bridge as never] }))
+    refuseUnknownKeys(parseConfig({ connectors: [bridge] }))
   })
 })
