@@ -19,7 +19,7 @@ export interface ForwarderComponents extends ClockAndLogger {
   readonly relay?: ControlRelay
   readonly local: LocalRouter
   readonly packets: PlainPacketReader
-  readonly journal: Pick<SessionJournal, 'appended' | 'committed' | 'onCommitted'>
+  readonly journal: Pick<SessionJournal, 'appended' | 'committed' | 'onCommitted' | 'isBacklogged'>
   readonly outboxJournal: OutboxJournal
   readonly room: Pick<Capacity, 'isCritical' | 'isDepleted' | 'isReserveSpent'>
   readonly diskShare: DiskShare

@@ -6,6 +6,7 @@
  * messages are redispatched (see `canRedispatch`) or kept, as far as its outbox has space. If more than
  * `limits.offlineNodesMax` nodes are offline, one is forgotten, but only if its outbox is empty.
  */
+import { ExpirySweeper } from '../../core/expiry/expiry-sweeper.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type { Member } from '../../core/ports/membership.ts'
@@ -15,7 +16,7 @@ import { isForGroup, qosOf, topicOf } from '../wire/forward-codec.ts'
 import { ForwardPeer } from './forward-peer.ts'
 import type { ForwardQueueStatus } from './forwarder-stats.ts'
 import type { OutgoingForward } from './outgoing-forwards.ts'
-import { Outbox } from './outbox.ts'
+import { Outbox, outboxBacklogs, type OutboxSweeper } from './outbox.ts'
 import { PeerQueue, type OutboxLimits, type Undelivered } from './peer-queue.ts'
 import type { ForwardContext } from './forward-context.ts'
 
@@ -38,6 +39,7 @@ export class ForwardPeers {
   readonly #context: ForwardContext
   readonly #limits: OutboxLimits
   readonly #listener: ForwardPeersListener
+  readonly #sweeper: OutboxSweeper
   /** The peers that a journal commit may concern, so that the work per commit does not grow with the cluster. */
   readonly awaitingCommit = new Set<ForwardPeer>()
   readonly #byId = new Map<NodeId, ForwardPeer>()
@@ -53,6 +55,11 @@ export class ForwardPeers {
     this.#context = context
     this.#limits = outboxLimits
     this.#listener = listener
+    this.#sweeper = new ExpirySweeper(
+      context,
+      outboxBacklogs(() => this.#isRouting),
+    )
+    this.#sweeper.start()
   }
 
   /** A live view of all peers. */
@@ -183,6 +190,7 @@ export class ForwardPeers {
 
   /** Stops the lag timers and outbox reads. Outboxes stay on disk for the next incarnation. */
   stop(): void {
+    this.#sweeper.stop()
     for (const peer of this.#byId.values()) {
       peer.cancelWatch()
       peer.queue.stop()
@@ -190,7 +198,7 @@ export class ForwardPeers {
   }
 
   #newOutbox(nodeId: NodeId): Outbox {
-    return new Outbox(nodeId, this.#context.outboxJournal)
+    return new Outbox(nodeId, this.#context.outboxJournal, this.#sweeper)
   }
 
   #add(nodeId: NodeId, incarnation: Incarnation, outbox = this.#newOutbox(nodeId)): ForwardPeer {

@@ -104,6 +104,10 @@ export class OutgoingForwards {
     return this.#entries[this.#head]
   }
 
+  entries(): readonly OutgoingForward[] {
+    return this.#entries.slice(this.#head)
+  }
+
   /** The next entry to send on this link, or undefined. */
   get next(): OutgoingForward | undefined {
     return this.#entries[this.#cursor]

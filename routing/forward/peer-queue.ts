@@ -13,6 +13,7 @@
 import type { Backlog } from '../../core/disk-share.ts'
 import type { ClientId, NodeId } from '../../core/ids.ts'
 import { errorMessage } from '../../core/errors.ts'
+import { bytesMaxWithExpired, messagesMaxWithExpired } from '../../core/expiry/expiry-sweeper.ts'
 import { limits } from '../../core/limits.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { OutboxRecord } from '../../core/ports/storage/outbox-journal.ts'
@@ -91,6 +92,7 @@ export class PeerQueue implements Backlog {
     this.outbox = this.#outbox = outbox
     this.#onRefilled = onRefilled
     this.isDurable = outbox.count > 0
+    outbox.onExpired = records => this.#dropExpired(records)
     this.#watchIfLarge()
   }
 
@@ -150,6 +152,8 @@ export class PeerQueue implements Backlog {
     if (!this.isDurable) {
       this.#outgoing.add(frame, expiresAtMs, acceptance, this.#components.clock.now(), attempt, publisher)
     } else if (this.#held.length === 0 && this.#outgoing.firstUnstored === undefined && this.#fits(frame)) {
+      this.#store({ frame, expiresAtMs, acceptance, publisher })
+    } else if (this.#dropsAtLimit && this.#fitsWithoutExpired(frame)) {
       this.#store({ frame, expiresAtMs, acceptance, publisher })
     } else if (this.#dropsAtLimit) {
       this.#components.stats.outboxDropped++
@@ -239,6 +243,9 @@ export class PeerQueue implements Backlog {
       return
     }
     this.isDurable = true
+    // The sweep has skipped the entries that it found in the window while they could still be sent.
+    for (const { position, expiresAtMs } of this.#outgoing.entries())
+      if (position > 0) this.#outbox.watchExpiry(position, expiresAtMs)
     this.#storeWaiting()
     const { clock, limits } = this.#components
     if (isPlanned && limits.restartGraceMs !== undefined) {
@@ -338,6 +345,7 @@ export class PeerQueue implements Backlog {
 
   #take({ position, expiresAtMs, publisher, frame, gate }: GatedRecord): void {
     const { clock, timeline, stats } = this.#components
+    if (!this.#outbox.isUnread(position)) return // the sweep has removed it
     this.#outbox.taken(position)
     if (expiresAtMs !== undefined && expiresAtMs <= timeline.now()) {
       if (frame.length > 0) stats.outboxExpired++
@@ -351,6 +359,22 @@ export class PeerQueue implements Backlog {
     }
   }
 
+  /** Removes the unread ones among these records, and the expired entries in the window of an offline peer. */
+  #dropExpired(records: readonly OutboxRecord[]): void {
+    const nowMs = this.#components.timeline.now()
+    const isExpired = ({ position, isRefused, expiresAtMs = Infinity }: OutgoingForward): boolean =>
+      position > 0 && !isRefused && expiresAtMs <= nowMs
+    const unread = records.filter(({ position }) => this.#outbox.isUnread(position))
+    const inWindow =
+      this.#isOffline && unread.length < records.length ? this.#outgoing.extract(isExpired) : []
+    for (const { position, frame, publisher } of [...unread, ...inWindow])
+      this.#outbox.remove(position, frame.length, publisher)
+    this.#components.stats.outboxExpired += unread.length + inWindow.length
+    this.#added -= unread.length + inWindow.length
+    if (unread.length > 0) this.#newest.length = 0
+    this.#useFreedSpace()
+  }
+
   #hasRoom(): boolean {
     const { count, byteCount } = this.#outgoing
     return count < limits.outboxWindowMessagesMax && byteCount < limits.outboxWindowBytesMax
@@ -359,6 +383,13 @@ export class PeerQueue implements Backlog {
   #fits(frame: Uint8Array): boolean {
     const { outboxMessagesMax, outboxBytesMax } = this.#components.limits
     return this.#outbox.count < outboxMessagesMax && this.#outbox.byteCount + frame.length <= outboxBytesMax
+  }
+
+  #fitsWithoutExpired(frame: Uint8Array): boolean {
+    const { outboxMessagesMax, outboxBytesMax } = this.#components.limits
+    const { count, byteCount } = this.#outbox
+    if (!this.#outbox.isMakingRoom() || count >= messagesMaxWithExpired(outboxMessagesMax)) return false
+    return byteCount + frame.length <= bytesMaxWithExpired(outboxBytesMax)
   }
 
   /** Writes waiting publications to the outbox until it is full. An offline peer's in-memory window is always written. */

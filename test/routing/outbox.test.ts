@@ -391,6 +391,27 @@ describe('the outbox of a peer', () => {
     assert.equal(a.kept, 0)
   })
 
+  it('gives the place of expired messages to new ones while the peer is offline, in its window and beyond', async () => {
+    const count = limits.outboxWindowMessagesMax + 200
+    await meet({ outboxMessagesMax: count + 1 })
+    await b.transport.close()
+    a.know()
+    publish(a, ['first'])
+    const expiresAtMs = a.timeline.now() + 1100
+    for (const text of numbers(1, count)) a.router.publish(publication(text, 1, expiresAtMs), undefined)
+    await clock.advance(1200)
+    publish(a, ['before the sweep'])
+    await clock.advance(2000)
+    publish(a, ['after it'])
+    await clock.advance(10)
+    assert.deepEqual([a.kept, a.forwarder.stats.outboxExpired], [3, count])
+    const reborn = node('b', 3)
+    a.know(reborn)
+    reborn.know(a)
+    await clock.advance(500)
+    assert.deepEqual([reborn.received, a.kept], [['first', 'before the sweep', 'after it'], 0])
+  })
+
   it('does not send messages that expired while stored', async () => {
     await meet({ outboxMessagesMax: 100_000 })
     await b.transport.close()
