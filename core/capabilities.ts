@@ -16,7 +16,10 @@ interface Requirement {
  * The features that `OLDEST_PEER_RELEASE` lacks. A row has the form `name: { protocolLevel: 5 }`, with the level of the release that
  * introduces it. Delete the row, with its checks, once `OLDEST_PEER_RELEASE` has the feature.
  */
-export const capabilities = {} satisfies Record<string, Requirement>
+export const capabilities = {
+  /** The member keeps the order of a backlog whose parts come from several previous owners (PROTOCOL 5.10). */
+  mergedBacklogs: { protocolLevel: 5 },
+} satisfies Record<string, Requirement>
 
 export type Capability = keyof typeof capabilities
 

@@ -327,10 +327,18 @@ export const limits = {
   transferFrameBytes: 48 * 1024,
   /** Data per frame of a migrated session's remaining queue (tail); the last message may exceed it. One frame is in flight at a time. */
   tailFrameBytes: 96 * 1024,
-  /** Unsent messages that migrate before the client is served; the rest follows in the tail. No limit if an earlier tail is pending. */
+  /** Unsent messages that migrate before the client is served; the rest follows in the tail. See also `mergeMessagesMax`. */
   snapshotMessagesMax: 256,
   /** Like `snapshotMessagesMax`, in bytes. */
   snapshotBytesMax: 256 * 1024,
+  /** Messages that a session keeps in memory while tails are pending. A queue up to this length then migrates in one snapshot. */
+  mergeMessagesMax: 1024,
+  /** Like `mergeMessagesMax`, in bytes. */
+  mergeBytesMax: 1024 * 1024,
+  /** Messages that a node loads to merge them into a session that returns to it. With more, the return waits until they are forwarded. */
+  returnMessagesMax: 16_384,
+  /** Like `returnMessagesMax`, in bytes. */
+  returnBytesMax: 32 * 1024 * 1024,
   /** New messages that a node stores for a migrated session even if its reserve is spent. Further forwards wait for the new owner. */
   departureBacklogBytes: 4 * 1024 * 1024,
   /** A queue partition that has consumers and holds less than this takes forwards during any shortage. */
@@ -339,7 +347,7 @@ export const limits = {
   backlogReportBytesMax: 2 * 1024 * 1024,
   /** Timeout for a migrating session to arrive. */
   transferMs: 20_000,
-  /** Previous owners from which a migrated session still accepts queued messages; beyond it the oldest is dropped. */
+  /** Previous owners from which a migrated session still accepts queued messages; beyond it the oldest is dropped, unless it has a backlog. */
   tailMarksMax: 8,
   /** Longest wait of a migrated session for older messages that a live member holds; newer ones then overtake them (counted). */
   tailWaitMs: 30_000,
@@ -347,6 +355,8 @@ export const limits = {
   tailIdsMax: 65_536,
   /** Like `tailIdsMax`, for all sessions of a node together. */
   tailIdsTotalMax: 1_000_000,
+  /** Ids kept of a migrating backlog: this many from its start, and from each point at which the session had migrated before. */
+  segmentIdsMax: 8192,
   /** Outbox publications of a client that migrate with its session. With more, none migrate, and later ones may overtake them (counted). */
   pendingForwardsMax: 10_000,
   /** Like `pendingForwardsMax`, in bytes. */

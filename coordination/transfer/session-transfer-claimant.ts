@@ -33,6 +33,8 @@ export const REQUESTS_IN_FLIGHT_MAX = 128
 /** A failed node's clients reconnect to all members at once, so those share this many requests. An owner paces its offers itself. */
 const CLUSTER_REQUESTS_MAX = 256
 const REQUESTS_IN_FLIGHT_MIN = 8
+/** A snapshot counts its tail marks in one byte. */
+const SNAPSHOT_MARKS_MAX = 255
 
 /** The ids of the pending requests to one owner. */
 interface RequestWindow {
@@ -218,7 +220,7 @@ export class TransferClaimant {
     if (session.clientId !== clientId) return false
     const rest = restTo === undefined ? {} : { restTo }
     const mark: TailMark = { from: nodeId, token, position: nextPosition, ...rest }
-    const others = tails.filter(({ from }) => from !== nodeId).slice(1 - limits.tailMarksMax)
+    const others = keptMarks(tails.filter(({ from }) => from !== nodeId))
     this.#arrivals.begin(
       { ...session, ...reader.identity(), token, tails: [...others, mark] },
       { nodeId, token },
@@ -245,8 +247,9 @@ export class TransferClaimant {
   }
 
   #complete(id: number, pending: PendingRequest): void {
-    this.#arrivals.whenStaged(pending.clientId, () => {
+    this.#arrivals.whenStaged(pending.clientId, isAccepted => {
       if (this.#requests.get(id) !== pending) return
+      if (!isAccepted) return this.#settle(id, 'retry')
       const { clientId, nodeId, token } = pending
       this.#staged.set(clientId, { nodeId, token })
       this.#settle(id, 'consent')
@@ -264,6 +267,14 @@ export class TransferClaimant {
     const window = this.#windows.get(pending.nodeId)
     if (window?.sent.delete(id) === true) this.#sendQueued(pending.nodeId)
   }
+}
+
+/** Leaves room for the sender's mark. An owner that has yet to send its backlog is kept regardless, because it would delete it. */
+function keptMarks(marks: readonly TailMark[]): TailMark[] {
+  const recent = marks.slice(1 - limits.tailMarksMax)
+  return marks
+    .filter(mark => recent.includes(mark) || mark.position < (mark.restTo ?? 0))
+    .slice(1 - SNAPSHOT_MARKS_MAX)
 }
 
 /** Time since a claim's CONNECT arrived; undefined for a claim without a client. */

@@ -95,8 +95,12 @@ export class TransferOwner {
     if (frozen && compareTokens(frozen, token) !== 0 && this.#departures.isLeaving(clientId, frozen))
       return respond('retry')
     const move = this.#newMigration(clientId, token, from.nodeId, id, 0)
-    const answer = this.#departures.freeze(clientId, token, from.nodeId, snapshot =>
-      this.#onFrozen(move, snapshot),
+    const answer = this.#departures.freeze(
+      clientId,
+      token,
+      from.nodeId,
+      snapshot => this.#onFrozen(move, snapshot),
+      this.#ports.transport.capabilities.supports(from.nodeId, 'mergedBacklogs'),
     )
     if (answer === 'frozen') {
       this.#owned.release(clientId)

@@ -61,6 +61,7 @@ export class SessionTransfer {
   readonly asks: Record<'asked' | ConsentAnswer, number> = { asked: 0, consent: 0, retry: 0, unreachable: 0 }
   readonly #context: TransferContext
   readonly #offers = new Map<number, PendingOffer>()
+  readonly #arrivals: SessionPorts['arrivals']
   readonly #tails: ArrivingTails
   readonly #held: SessionPorts['held']
   #lastOffer = 0
@@ -70,6 +71,7 @@ export class SessionTransfer {
   constructor(context: TransferContext, owned: OwnedSessions, sessions: SessionPorts) {
     const { channel, transport } = context
     this.#context = context
+    this.#arrivals = sessions.arrivals
     this.#tails = sessions.tails
     this.#held = sessions.held
     this.outcomes = new SessionOutcomes(context)
@@ -104,6 +106,10 @@ export class SessionTransfer {
 
   /** Like `TransferClaimant.ask`, and counts the request and its answer in `asks`. */
   ask(...request: Parameters<TransferClaimant['ask']>): Promise<ConsentAnswer> {
+    const [owner, { clientId, cleanStart }] = request
+    // Without a link the tail cannot shrink, and the session must take the way through a third node.
+    if (!cleanStart && !this.#arrivals.mayArrive(clientId) && this.#context.transport.isUp(owner.nodeId))
+      return Promise.resolve('retry')
     this.asks.asked++
     return this.claimant.ask(...request).then(answer => {
       this.asks[answer]++

@@ -165,13 +165,15 @@ export interface DepartingSessions {
   /**
    * Disconnects the client (0x8E Session taken over). Calls `done` with the snapshot once all the client's publications are accepted or in
    * an outbox, and the departure is on disk; messages arriving meanwhile are queued durably. If the session is already migrating to the
-   * same node, the migration restarts with the same `DepartureMark`.
+   * same node, the migration restarts with the same `DepartureMark`. Unless `to` `mergesBacklogs`, a session with pending tails sends its
+   * whole queue in the snapshot.
    */
   freeze(
     clientId: ClientId,
     token: FencingToken,
     to: NodeId,
     done: (snapshot: SessionSnapshot) => void,
+    mergesBacklogs?: boolean,
   ): FreezeAnswer
   /**
    * True if the session may migrate to `to`, which read `token` from the ownership record. False if it is migrating to
@@ -220,14 +222,19 @@ export interface DepartingSessions {
 
 /** The new owner's side of a session migration. */
 export interface ArrivingSessions {
+  /** False while a session that was refused by `whenStaged` would be refused again. Asking for it would only interrupt its tail. */
+  mayArrive(clientId: ClientId): boolean
   /** Starts staging a session from `from`, discarding any state already staged for that client id. */
   begin(record: SessionRecord, from: StagedOrigin): void
   /** Stages the next parts of the snapshot. Returns false if one is invalid; the session must then be discarded. */
   stage(clientId: ClientId, parts: readonly SessionPart[]): boolean
   /** Discards the staged state, if any, after a failed claim. */
   discard(clientId: ClientId): void
-  /** Calls back, never synchronously, when the complete snapshot is on disk. Sends its pending forwards first, so call it only once. */
-  whenStaged(clientId: ClientId, done: () => void): void
+  /**
+   * Calls back, never synchronously, when the complete snapshot is on disk. Sends its pending forwards first, so call it only once. A
+   * session that returns to this node is not accepted if its tail from here must first be forwarded (PROTOCOL 5.10).
+   */
+  whenStaged(clientId: ClientId, done: (isAccepted: boolean) => void): void
 }
 
 /** One frame of a migration tail: messages that were queued on an old owner or reached it during the migration. */

@@ -162,7 +162,7 @@ export class BrokerNode implements NodeStatusSource {
     )
     const staged = sessions.arrivals.staged()
     const tokens = await this.coordinator.ownership.verifyStaged(staged)
-    for (const { clientId } of staged) sessions.settleStaged(clientId, tokens.get(clientId))
+    for (const { clientId } of staged) await sessions.settleStaged(clientId, tokens.get(clientId))
     await interestLoaded
     await this.interest.load(this.#peers().length)
     transport.start(this.#options.nodeId, incarnation)

@@ -4,6 +4,7 @@ import type { ClientId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type {
   KnownRecord,
+  QueuedId,
   QueuedRecord,
   ReceivedRecord,
   StoredQueueEntry,
@@ -36,12 +37,19 @@ import {
 import { SessionRows } from './session-rows.ts'
 import { isPlainList, listSize, parseList } from '../../core/subscription-list.ts'
 import { SubscriptionRows } from './subscription-rows.ts'
+import { TailOverlap } from './tail-overlap.ts'
 
 interface PartialSession extends StoredSession {
   subscriptions: SubscriptionRecord[]
   subscriptionList?: string
   readonly queue: StoredQueueEntry[]
-  rest?: { readonly positions: PositionSet; bytes: number; readonly ids: MessageId[]; last?: Publication }
+  rest?: {
+    readonly positions: PositionSet
+    bytes: number
+    readonly ids: MessageId[]
+    last?: Publication
+    overlap?: QueuedId[]
+  }
   readonly received: ReceivedRecord[]
   readonly known: KnownRecord[]
   will: WillRecord | undefined
@@ -66,6 +74,10 @@ export class SessionLoader {
   #last: LoadedSession | undefined
   /** The key prefix of that session. */
   #prefix = ''
+  /** The total size of that session's messages so far. */
+  #queueBytes = 0
+  /** Set if that session has pending tails. */
+  #overlap: TailOverlap | undefined
 
   /** See `SessionJournal.load` for the arguments. */
   constructor(
@@ -108,6 +120,8 @@ export class SessionLoader {
 
   /** Reports the session of the last row, if any. Call after the last page. */
   finish(): void {
+    const rest = this.#last?.stored.rest
+    if (rest !== undefined && this.#overlap !== undefined) rest.overlap = this.#overlap.list()
     if (this.#last !== undefined) this.#onLoaded(completed(this.#last))
     this.#last = undefined
   }
@@ -124,6 +138,8 @@ export class SessionLoader {
       will: undefined,
     }
     const rows = new SessionRows(clientId, slot)
+    this.#queueBytes = 0
+    this.#overlap = session.tails && new TailOverlap()
     this.#last = { stored: staged === undefined || isOver ? stored : { ...stored, staged }, rows, isOver }
   }
 
@@ -140,20 +156,29 @@ export class SessionLoader {
     else stored.subscriptions = parseList(list)
   }
 
+  /** True if the session's next message belongs to the part of its queue that is loaded. */
+  #isInHead({ staged, session, queue, rest }: PartialSession): boolean {
+    if (staged !== undefined || queue.length < Math.max(this.#queuedMax, session.inflightWindow ?? 0))
+      return true
+    if (rest !== undefined || (session.departure ?? session.tails) === undefined) return false
+    return queue.length < limits.mergeMessagesMax && this.#queueBytes < limits.mergeBytesMax
+  }
+
   #addRow({ stored, rows, isOver }: LoadedSession, parsed: SessionKey, key: string, value: Uint8Array): void {
     switch (parsed.type) {
       case 'subscription':
         throw corrupt(key, 'its client id is not encoded as the journal encodes it')
       case 'queued': {
-        const { staged, session } = stored
-        const isMoving = isOver || (staged ?? session.departure ?? session.tails) !== undefined
         const row = decodeQueueEntry(key, value, parsed.position)
-        const isHead =
-          isMoving || stored.queue.length < Math.max(this.#queuedMax, session.inflightWindow ?? 0)
+        const isHead = isOver || this.#isInHead(stored)
+        if (!('isReleased' in row)) this.#queueBytes += bytesOf(row)
         const isWhole = isHead || 'isReleased' in row || row.target !== undefined
         const entry = 'reference' in row ? this.#resolve(rows, row, isWhole) : row
         if (isWhole) stored.queue.push(entry)
-        else addToRest(stored, row)
+        else {
+          addToRest(stored, row)
+          this.#overlap?.add(row)
+        }
         rows.addPosition(parsed.position)
         break
       }
@@ -181,11 +206,15 @@ function completed(loaded: LoadedSession): LoadedSession {
   return loaded
 }
 
+function bytesOf(row: QueuedRecord | ReferringRow): number {
+  return queuedBytes(row.publication) + ('reference' in row ? row.reference.length : 0)
+}
+
 function addToRest(loaded: PartialSession, row: QueuedRecord | ReferringRow): void {
   const { position, publication } = row
   const rest = (loaded.rest ??= { positions: new PositionSet(), bytes: 0, ids: [] })
   rest.positions.add(position)
-  rest.bytes += queuedBytes(publication) + ('reference' in row ? row.reference.length : 0)
+  rest.bytes += bytesOf(row)
   if (loaded.session.queue !== undefined) rest.last = publication
   if (publication.id === undefined) return
   const hasMoved = (loaded.session.watermarks ?? loaded.session.watermarkGroup) !== undefined

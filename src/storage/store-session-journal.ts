@@ -354,6 +354,18 @@ export class StoreSessionJournal implements SessionJournal {
     return sequence
   }
 
+  restageOnActiveQueue(clientId: ClientId): void {
+    this.discardStaged(clientId)
+    const active = this.#existing(clientId)
+    const rows = new SessionRows(clientId, active.slot)
+    rows.positions = active.positions
+    active.positions = undefined
+    this.#rows.delete(clientId)
+    this.#staged.set(clientId, rows)
+    this.#writer.write(active.deletes())
+    this.payloads.releaseAll(active, rows)
+  }
+
   activateStaged(record: SessionRecord): number {
     const { clientId } = record
     const staged = this.#stagedRows(clientId)

@@ -264,7 +264,7 @@ export class MigrationNode {
     const { superseded } = await readBack({ ...ports, keys, memberKey, epoch: 1 }, sessions.unclaimed())
     sessions.discard(superseded)
     for (const { clientId, from } of sessions.arrivals.staged()) {
-      sessions.settleStaged(clientId, await this.transfer.outcomes.tokenOfStaged(clientId, from))
+      await sessions.settleStaged(clientId, await this.transfer.outcomes.tokenOfStaged(clientId, from))
     }
     this.transport.start(this.nodeId, this.incarnation)
     this.transfer.owner.resume()

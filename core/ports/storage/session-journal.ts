@@ -232,6 +232,13 @@ export interface UnloadedMessages {
   readonly ids: readonly MessageId[]
   /** The last of these messages; set for durable queues only. */
   readonly last?: Publication
+  /** Set while tails are pending: a bounded selection of these messages, which a tail may bring again. */
+  readonly overlap?: readonly QueuedId[]
+}
+
+/** Identifies a queued message without its content. */
+export interface QueuedId extends Pick<QueuedRecord, 'position' | 'target'> {
+  readonly publication: Pick<Publication, 'id'> | undefined
 }
 
 /** The id of a message that a migrated session has received, kept for deduplication because the message may arrive again. */
@@ -333,6 +340,11 @@ export interface SessionJournal {
   stage(clientId: ClientId, parts: readonly SessionPart[]): number
   /** Does nothing if no such session is staged. */
   discardStaged(clientId: ClientId): number
+  /**
+   * Replaces the staged session with one that has only the active session's queue, without rewriting that queue, and removes the active
+   * session. The caller must stage the other parts again and activate the session in the same `atomically` batch.
+   */
+  restageOnActiveQueue(clientId: ClientId): void
   /** Atomically replaces the active session of that client id, if any, with the staged one. */
   activateStaged(record: SessionRecord): number
   /**
@@ -348,9 +360,10 @@ export interface SessionJournal {
   readonly committed: number
   onCommitted(listener: (upTo: number) => void): void
   /**
-   * Passes each stored session, staged session and set of orphaned messages to `take`, in any order. Unless a session is migrating, its
+   * Passes each stored session, staged session and set of orphaned messages to `take`, in any order. Unless a session is staged, its
    * messages beyond the first `queuedMax` are only summarized in `rest`, except released and shared-subscription ones. Throws
    * `GrapevineError` STORE_CORRUPT naming the key. With `keepsLists`, a session that is not staged may have a `subscriptionList`.
+   * A migrating session has at least `limits.mergeMessagesMax` messages or `limits.mergeBytesMax` bytes loaded.
    */
   load(take: (stored: StoredSession) => void, queuedMax?: number, keepsLists?: boolean): Promise<void>
 }

@@ -8,16 +8,26 @@
 import type { Incarnation, NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
-import type { KnownRecord } from '../../../core/ports/storage/session-journal.ts'
+import type { KnownRecord, QueuedId } from '../../../core/ports/storage/session-journal.ts'
 import { isWillId, type MessageId, type Publication, type RetainedStamp } from '../../../core/publication.ts'
 import { isReplacedByOwnClient } from '../../../core/retained/late-will.ts'
+import { SegmentHeads } from '../../../core/segment-heads.ts'
+import type { DeliveryQueue } from '../session/delivery-queue.ts'
 import type { DedupWatermarks } from './dedup-watermarks.ts'
+import { deliveryId, deliveryKey, idKey } from './delivery-ids.ts'
 import type { IngressGaps } from './ingress-gaps.ts'
 
 /** The number of further message ids that all migrated sessions on this node may remember for deduplication. */
 export interface IdBudget {
   left: number
 }
+
+/** Take the place of a remembered message's queue position. */
+const NOT_QUEUED = -1
+const UNKNOWN_POSITION = -2
+
+/** A backlog leaves the remaining ids to the messages that arrive while it is in transit. */
+const BACKLOG_IDS_MAX = (limits.tailIdsMax * 3) / 4
 
 export class SessionArrival {
   /** True once all nodes route the session's messages to this node, so that the old owner can withdraw its routes. */
@@ -33,13 +43,16 @@ export class SessionArrival {
   isWaitLimited = false
   /** The timer of the next such check. */
   waitCheck: Timer | undefined
-  /** True if this node has deferred a tail for lack of space since the last check. The previous owner is then not late. */
-  wasTailDeferred = false
+  /** True if, since the last check, part of a backlog has arrived or this node has deferred a tail. The previous owner is then not late. */
+  isTailOnTime = false
   /** Starts the timeout of a wait in which new messages are held for a node's pending forwards to a previous owner. */
   readonly onHeld: () => void
   readonly #budget: IdBudget
   readonly #mayEvict: () => boolean
-  readonly #ids = new Map<Incarnation, Set<number>>()
+  /** By incarnation and number, the queue position that each remembered message had last. */
+  readonly #ids = new Map<Incarnation, Map<number, number>>()
+  /** For each previous owner that has sent part of a backlog. */
+  #backlogs: Map<NodeId, SegmentHeads> | undefined
   #count = 0
   /** By topic, a retained will that is the last message to have arrived directly, and that no tail has brought. */
   #directWills: Map<string, { readonly id: MessageId; readonly stamp: RetainedStamp }> | undefined
@@ -58,6 +71,73 @@ export class SessionArrival {
     if (this.#ids.get(id.incarnation)?.has(id.number) === true) return true
     this.#remember(id)
     return false
+  }
+
+  /** Like `isRepeated`, for a message that was queued on `from` before the session left. Of a long backlog, only some ids are remembered. */
+  isRepeatedInBacklog(message: QueuedId, from: NodeId): boolean {
+    const id = deliveryId(message)
+    const heads = (this.#backlogs ??= new Map<NodeId, SegmentHeads>()).getOrInsertComputed(
+      from,
+      () => new SegmentHeads(),
+    )
+    const remembers = heads.includes(message.position) && this.#count < BACKLOG_IDS_MAX
+    return remembers ? this.isRepeated(id) : this.#positionOf(id) !== undefined
+  }
+
+  /** Remembers the id of a message that a previous owner has delivered. */
+  addDelivered(id: MessageId): void {
+    this.isRepeated(id)
+    this.#setPosition(id, NOT_QUEUED)
+  }
+
+  /** Remembers the id and position of a message that is already in the queue. */
+  addQueued(message: QueuedId): void {
+    this.isRepeated(deliveryId(message))
+    this.noteQueued(message)
+  }
+
+  /** Remembers the ids that `earlier` has for the disk-only messages of `queue`. */
+  inherit(earlier: SessionArrival, queue: DeliveryQueue): void {
+    for (const { id } of earlier.known()) {
+      const position = earlier.storedPositionOf(id, queue)
+      if (position !== undefined) this.addQueued({ position, publication: { id } })
+    }
+  }
+
+  /** Call whenever a message gets a queue position. */
+  noteQueued(message: QueuedId): void {
+    this.#setPosition(deliveryId(message), message.position)
+  }
+
+  /** Call when a message leaves a position that another message can still get. */
+  noteRemoved(message: QueuedId): void {
+    this.#setPosition(deliveryId(message), NOT_QUEUED)
+  }
+
+  /** Returns the position of a remembered message if it is on disk only. */
+  storedPositionOf(id: MessageId | undefined, queue: DeliveryQueue): number | undefined {
+    const position = this.#positionOf(id)
+    return position !== undefined && queue.isStored(position) ? position : undefined
+  }
+
+  /** Yields the remembered ids of the messages that are certainly not waiting in `queue`. */
+  *notWaitingIn(queue: DeliveryQueue): Iterable<KnownRecord> {
+    const inMemory = new Set(queue.waitingFrom(0).map(deliveryKey))
+    for (const known of this.known()) {
+      const position = this.#positionOf(known.id) as number
+      const mayBeStored = position === UNKNOWN_POSITION ? queue.storedCount > 0 : queue.isStored(position)
+      if (!mayBeStored && !inMemory.has(idKey(known.id))) yield known
+    }
+  }
+
+  #positionOf(id: MessageId | undefined): number | undefined {
+    return id && this.#ids.get(id.incarnation)?.get(id.number)
+  }
+
+  #setPosition(id: MessageId | undefined, position: number): void {
+    if (id === undefined) return
+    const numbers = this.#ids.get(id.incarnation)
+    if (numbers?.has(id.number) === true) numbers.set(id.number, position)
   }
 
   /** Call after `isRepeated`, with a new message that did not arrive in a tail. */
@@ -84,17 +164,17 @@ export class SessionArrival {
 
   *known(): Iterable<KnownRecord> {
     for (const [incarnation, numbers] of this.#ids)
-      for (const number of numbers) yield { id: { incarnation, number } }
+      for (const number of numbers.keys()) yield { id: { incarnation, number } }
   }
 
   /** Forgets the remembered ids that are at or below `watermarks` and not inside one of `gaps`. */
   forgetCovered(watermarks: DedupWatermarks, gaps: IngressGaps | undefined): void {
     for (const [incarnation, numbers] of this.#ids) {
       const upTo = watermarks.upTo(incarnation)
-      // Usually all ids are at or below the watermark, so building a new set is cheaper than deleting them.
-      const left = new Set<number>()
-      for (const number of numbers)
-        if (number > upTo || gaps?.has({ incarnation, number }) === true) left.add(number)
+      // Usually all ids are at or below the watermark, so building a new map is cheaper than deleting them.
+      const left = new Map<number, number>()
+      for (const [number, position] of numbers)
+        if (number > upTo || gaps?.has({ incarnation, number }) === true) left.set(number, position)
       this.#count -= numbers.size - left.size
       this.#budget.left += numbers.size - left.size
       if (left.size > 0) this.#ids.set(incarnation, left)
@@ -127,15 +207,15 @@ export class SessionArrival {
     this.#count++
     this.#budget.left--
     const numbers = this.#ids.get(incarnation)
-    if (numbers === undefined) this.#ids.set(incarnation, new Set([number]))
-    else numbers.add(number)
+    if (numbers === undefined) this.#ids.set(incarnation, new Map([[number, UNKNOWN_POSITION]]))
+    else numbers.set(number, UNKNOWN_POSITION)
   }
 
   /** Forgets the oldest eighth of the ids of the incarnation that has the most. */
   #evict(): void {
     const most = [...this.#ids.values()].reduce((a, b) => (b.size > a.size ? b : a))
     const count = Math.ceil(most.size / 8)
-    for (const number of [...most].slice(0, count)) most.delete(number)
+    for (const number of most.keys().take(count).toArray()) most.delete(number)
     this.#count -= count
     this.#budget.left += count
   }

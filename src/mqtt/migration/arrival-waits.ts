@@ -8,19 +8,18 @@
  */
 import type { ClientId, NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
-import type { KnownRecord, StagedOrigin, TailMark } from '../../../core/ports/storage/session-journal.ts'
+import type { StagedOrigin, TailMark } from '../../../core/ports/storage/session-journal.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { CommitWaiters } from '../session/commit-waiters.ts'
 import type { Session } from '../session/session.ts'
 import { SessionArrival, type IdBudget } from './arrival-state.ts'
-import { deliveryId } from './delivery-ids.ts'
 import {
   awaitsPendingForwards,
   directFrom,
   withoutWaits,
   isAwaited,
   heldFrom,
-  awaitedBacklogPosition,
+  awaitsBacklog,
   releasableTails,
 } from './tail-marks.ts'
 
@@ -66,8 +65,8 @@ export class ArrivalWaits {
     this.#notifyRouted = listener
   }
 
-  /** Starts deduplicating by message id. `known`: ids to remember besides those of the queued messages in memory. */
-  remember(session: Session, known: readonly KnownRecord[]): SessionArrival {
+  /** Starts deduplicating by message id, beginning with the queued messages in memory. */
+  remember(session: Session): SessionArrival {
     session.arrival?.end()
     const arrival: SessionArrival = new SessionArrival(
       this.#budget,
@@ -75,8 +74,7 @@ export class ArrivalWaits {
       // A tail that has caught up stays open while a node is down, and repeats each new message shortly after its direct copy.
       () => session.tails.some(({ isPassed }) => isPassed === true),
     )
-    for (const { id } of known) arrival.isRepeated(id)
-    for (const message of session.queue.waitingFrom(0)) arrival.isRepeated(deliveryId(message))
+    for (const message of session.queue.waitingFrom(0)) arrival.addQueued(message)
     session.history.arrival = arrival
     return arrival
   }
@@ -97,7 +95,6 @@ export class ArrivalWaits {
   #limitWait(session: Session, arrival: SessionArrival): void {
     if (arrival.isWaitLimited) return
     arrival.isWaitLimited = true
-    let backlogPosition = awaitedBacklogPosition(session.tails)
     let waitedMs = 0
     let absentMs = 0
     const scheduleCheck = (): void => {
@@ -109,13 +106,12 @@ export class ArrivalWaits {
         arrival.isWaitLimited = false
         return
       }
-      const before = backlogPosition
-      backlogPosition = awaitedBacklogPosition(session.tails)
-      const isBacklogArriving = backlogPosition !== undefined && backlogPosition !== before
-      waitedMs = isBacklogArriving || arrival.wasTailDeferred ? 0 : waitedMs + CHECK_INTERVAL_MS
-      arrival.wasTailDeferred = false
+      // While the client has yet to take the first part of a backlog, ending the wait would only cost the order.
+      const isEarly = session.tails.some(awaitsBacklog) && session.queue.firstWaiting < session.queue.holdFrom
+      waitedMs = isEarly || arrival.isTailOnTime ? 0 : waitedMs + CHECK_INTERVAL_MS
+      arrival.isTailOnTime = false
       const absent = awaited.filter(mark => !this.#hasLiveHolder(mark))
-      absentMs = absent.length === 0 ? 0 : absentMs + CHECK_INTERVAL_MS
+      absentMs = isEarly || absent.length === 0 ? 0 : absentMs + CHECK_INTERVAL_MS
       const grace = session.waitsForTails ? ORDERED_QUEUE_GRACE : GRACE
       if (waitedMs >= (session.canHoldMore ? limits.tailWaitMs : grace.fullMs))
         this.#abandonWait(session, awaited)

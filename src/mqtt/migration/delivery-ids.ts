@@ -3,13 +3,10 @@
  * shared subscription that chooses it, and those are not duplicates of each other.
  */
 import { TopicHasher } from '../../../core/interest-hash.ts'
-import type { SharedTarget } from '../../../core/ports/routing.ts'
-import type { MessageId, Publication } from '../../../core/publication.ts'
+import type { QueuedId } from '../../../core/ports/storage/session-journal.ts'
+import type { MessageId } from '../../../core/publication.ts'
 
-interface Delivery {
-  readonly publication: Publication | undefined
-  readonly target?: SharedTarget | undefined
-}
+type Delivery = Omit<QueuedId, 'position'>
 
 const hasher = new TopicHasher('delivery ids')
 

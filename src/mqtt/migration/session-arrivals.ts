@@ -19,6 +19,8 @@ import type { ConnectionServices } from '../connection/connection-services.ts'
 import { makeSession } from '../queue-port.ts'
 import type { Session } from '../session/session.ts'
 import { IngressGaps } from './ingress-gaps.ts'
+import { isShort } from './merge-limits.ts'
+import { OwnTail } from './own-tail.ts'
 import { StagedSession } from './staged-session.ts'
 import { closeFinishedTails } from './tail-marks.ts'
 import { TailMerger } from './tail-merger.ts'
@@ -31,6 +33,8 @@ export class SessionArrivals implements ArrivingSessions {
   readonly #services: ConnectionServices
   readonly #components: SessionComponents
   readonly #staged = new Map<ClientId, StagedSession>()
+  /** Departing sessions whose return was refused, because too many of their messages would have had to be merged. */
+  readonly #refusedReturns = new WeakSet<Session>()
   #previousIncarnation: Incarnation | undefined
 
   constructor(services: ConnectionServices, components: SessionComponents) {
@@ -38,10 +42,14 @@ export class SessionArrivals implements ArrivingSessions {
     this.#components = components
   }
 
+  mayArrive(clientId: ClientId): boolean {
+    const leaving = this.#components.held.loaded.get(clientId)
+    return leaving?.departure === undefined || !this.#refusedReturns.has(leaving) || isShort(leaving.queue)
+  }
+
   begin(record: SessionRecord, origin: StagedOrigin): void {
-    // If the session is migrating back, load the messages not yet forwarded from here, to merge them into its queue.
     const leaving = this.#components.held.get(record.clientId)
-    if (leaving?.departure !== undefined) this.#services.reader.readBelow(leaving, Infinity, () => undefined)
+    if (leaving?.departure !== undefined) leaving.isReturning = true
     // This node's own tail mark proves the handover, even if its confirmation was lost.
     if (record.tails?.some(({ token }) => this.#isOwn(record.clientId, token))) leaving?.markHandedOver()
     this.#services.journal.beginStaged(record, origin)
@@ -69,20 +77,36 @@ export class SessionArrivals implements ArrivingSessions {
   }
 
   discard(clientId: ClientId): void {
-    if (this.#staged.delete(clientId)) this.#services.journal.discardStaged(clientId)
+    if (!this.#staged.delete(clientId)) return
+    this.#services.journal.discardStaged(clientId)
+    const leaving = this.#components.held.loaded.get(clientId)
+    if (leaving !== undefined) leaving.isReturning = false
   }
 
-  whenStaged(clientId: ClientId, done: () => void): void {
+  whenStaged(clientId: ClientId, done: (isAccepted: boolean) => void): void {
     this.#takeOverForwards(clientId, () =>
-      this.#components.commits.whenCommitted(() => this.#whenOwnTailRead(clientId, done)),
+      this.#components.commits.whenCommitted(() => this.#loadOwnTail(clientId, done)),
     )
   }
 
-  /** Waits for the read that `begin` starts for a returning session, because activation merges only messages that are in memory. */
-  #whenOwnTailRead(clientId: ClientId, done: () => void): void {
+  #loadOwnTail(clientId: ClientId, done: (isLoaded: boolean) => void): void {
+    const ownTail = this.#ownTailOf(clientId)
+    if (ownTail === undefined) return done(true)
+    void ownTail.load(this.#services.journal, true).then(isLoaded => {
+      if (!isLoaded) this.#refusedReturns.add(ownTail.leaving)
+      done(isLoaded)
+    })
+  }
+
+  /** Returns undefined unless the staged session is returning to this node while its tail from here is open. */
+  #ownTailOf(clientId: ClientId): OwnTail | undefined {
+    const staged = this.#staged.get(clientId)
     const leaving = this.#components.held.get(clientId)
-    if (leaving?.departure === undefined) done()
-    else this.#services.reader.whenAllRead(leaving.queue, done)
+    if (staged === undefined || leaving === undefined) return undefined
+    const mark = staged.record.tails?.find(
+      ({ token, from }) => from !== staged.origin.nodeId && this.#isOwn(clientId, token),
+    )
+    return mark && new OwnTail(leaving, staged, mark)
   }
 
   /**
@@ -136,22 +160,36 @@ export class SessionArrivals implements ArrivingSessions {
     return this.#services.barrier.migrating(() => this.#activate(clientId, token, isClaimed))
   }
 
+  /** Activates a session that an earlier incarnation had staged and claimed. */
+  async activateRestored(clientId: ClientId, token: FencingToken): Promise<void> {
+    await this.#ownTailOf(clientId)?.load(this.#services.journal, false)
+    this.activate(clientId, token, false)
+  }
+
   #activate(clientId: ClientId, token: FencingToken, isClaimed: boolean): Session {
     const staged = this.#staged.get(clientId)
     if (staged === undefined) throw new Error(`the session ${clientId} was not staged`)
+    const ownTail = this.#ownTailOf(clientId)
+    const kept = ownTail?.takeKeptRows()
     this.#staged.delete(clientId)
     const { journal, router } = this.#services
     const { held, orphans, waits } = this.#components
     const { record, subscriptions, queue, received, known, will, sent, settlement } = staged
     const marks = record.tails ?? []
-    const own = marks.find(
-      ({ token: at, from }) => from !== staged.origin.nodeId && this.#isOwn(clientId, at),
-    )
+    const own = ownTail?.mark
     const tails = marks.filter(mark => mark !== own)
     const replaced = held.get(clientId)
     const session = makeSession(clientId, token, isClaimed, this.#services)
     session.restore(
-      { session: { ...record, token, tails }, subscriptions, queue, received, known, will },
+      {
+        session: { ...record, token, tails },
+        subscriptions,
+        queue,
+        received,
+        known,
+        will,
+        ...(kept && { rest: kept.rest }),
+      },
       sent,
     )
     session.history.arrivedAfter = this.#previousIncarnation
@@ -168,20 +206,21 @@ export class SessionArrivals implements ArrivingSessions {
     if (isRouted && replaced?.tails.length === 0)
       session.history.gaps?.intersect(own.from, replaced.history.readWatermarks().gaps)
     closeFinishedTails(session.queue, marks)
-    const arrival = waits.remember(session, known)
+    const arrival = waits.remember(session)
+    for (const { id } of known) arrival.addDelivered(id)
+    if (kept !== undefined && replaced?.arrival !== undefined)
+      arrival.inherit(replaced.arrival, session.queue)
     journal.atomically(() => {
       // The replaced session's queue is not merged into the arriving one, so its shared-subscription messages are redistributed.
       if (own === undefined && replaced !== undefined) orphans.add(replaced, replaced.orphanedMessages())
+      if (kept !== undefined) {
+        for (const position of kept.obsolete) journal.dequeue(clientId, position)
+        journal.restageOnActiveQueue(clientId)
+        journal.stage(clientId, staged.parts())
+      }
       // The new session must not write before this call: the journal would store that write with the replaced session's rows.
       journal.activateStaged(session.record())
-      if (own !== undefined) session.history.ignoreTailWatermarks()
-      // If the session returned before this node had forwarded all its messages, merge the remaining ones.
-      const places = new TailMerger(session, own, this.#services)
-      for (const message of replaced?.queue.waitingFrom(own?.position ?? Infinity) ?? []) {
-        const { publication } = message
-        if (publication !== undefined) places.follow({ ...message, publication })
-      }
-      orphans.leave(session, places.left)
+      if (ownTail !== undefined) this.#mergeOwnTail(session, ownTail)
     })
     waits.hold(session, arrival)
     replaced?.withdraw() // only after the new session has its routes, so that filters common to both stay routed
@@ -196,6 +235,16 @@ export class SessionArrivals implements ArrivingSessions {
     // An unclaimed session is activated at start-up, before routes can propagate, so its wait starts with the first tail frame.
     if (isClaimed) waits.awaitRoutes(session, arrival)
     return session
+  }
+
+  #mergeOwnTail(session: Session, { leaving, mark }: OwnTail): void {
+    session.history.ignoreTailWatermarks()
+    const merger = new TailMerger(session, mark, this.#services)
+    for (const message of leaving.queue.waitingFrom(mark.position)) {
+      const { publication } = message
+      if (publication !== undefined) merger.follow({ ...message, publication })
+    }
+    this.#components.orphans.leave(session, merger.left)
   }
 
   /**
@@ -215,16 +264,16 @@ export class SessionArrivals implements ArrivingSessions {
   }
 
   /** After a restart, resumes a migrated session's deduplication and its wait for migration tails. */
-  restored(session: Session, { known: noted, rest }: Pick<StoredSession, 'known' | 'rest'>): void {
-    if (noted.length === 0 && session.tails.length === 0) return
-    const known = noted.length === 0 ? noted : [...noted, ...(rest?.ids ?? []).map(id => ({ id }))]
+  restored(session: Session, { known, rest }: Pick<StoredSession, 'known' | 'rest'>): void {
+    if (known.length === 0 && session.tails.length === 0) return
     const { waits } = this.#components
     closeFinishedTails(session.queue, session.tails)
-    if (session.tails.length > 0) waits.hold(session, waits.remember(session, known))
-    else if (known.length > 0) {
-      waits.remember(session, known)
-      waits.settled(session)
-    }
+    const arrival = waits.remember(session)
+    for (const message of rest?.overlap ?? []) arrival.addQueued(message)
+    for (const { id } of known) arrival.isRepeated(id)
+    if (session.tails.length > 0) return waits.hold(session, arrival)
+    for (const id of rest?.ids ?? []) arrival.isRepeated(id)
+    waits.settled(session)
   }
 
   /**

@@ -21,7 +21,7 @@ import type { QueuedMessage } from '../session/delivery-queue.ts'
 import { DedupWatermarks } from './dedup-watermarks.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { SessionArrivals } from './session-arrivals.ts'
-import { deliveryKey, idKey } from './delivery-ids.ts'
+import { isShort } from './merge-limits.ts'
 import { endOfGap } from './tail-marks.ts'
 import type { Session } from '../session/session.ts'
 import { willRecord } from '../wills/will.ts'
@@ -39,7 +39,7 @@ interface DepartureComponents extends SessionComponents {
 
 type DepartureServices = Pick<
   MqttServices,
-  'journal' | 'forwarder' | 'router' | 'barrier' | 'reader' | 'repeats' | 'willStorage' | 'logger'
+  'journal' | 'forwarder' | 'router' | 'barrier' | 'reader' | 'repeats' | 'willStorage' | 'logger' | 'clock'
 >
 
 export class SessionDepartures implements DepartingSessions {
@@ -50,6 +50,8 @@ export class SessionDepartures implements DepartingSessions {
    * Meanwhile `freeze` answers `busy` to a migration request, unless its token equals the stored one, which proves the session current.
    */
   isVerifying = false
+  /** The monotonic time at which a new owner last stored part of a backlog that was too long for its snapshot. */
+  backlogMovedAtMs = -Infinity
   /**
    * Departing sessions whose routes have never been withdrawn. Only they have received everything up to this node's watermarks. A
    * session restored as departing is not among them, since an older release did not store the withdrawal.
@@ -68,6 +70,7 @@ export class SessionDepartures implements DepartingSessions {
     token: FencingToken,
     to: NodeId,
     done: (snapshot: SessionSnapshot) => void,
+    mergesBacklogs = true,
   ): FreezeAnswer {
     const { held, wills, arrivals } = this.#components
     // This node may already own the staged session without knowing it, so the requester must retry until a claim has settled that.
@@ -85,7 +88,7 @@ export class SessionDepartures implements DepartingSessions {
       wills.report(session, 'frozen')
       // The gap is for a previous owner's unforwarded messages, in case the session returns there (`gapAfterReturn`).
       const restTo = endOfGap(session.queue.nextPosition)
-      session.departure = { to, nextPosition: snapshotEndOf(session) ?? restTo, restTo }
+      session.departure = { to, nextPosition: snapshotEndOf(session, mergesBacklogs) ?? restTo, restTo }
       session.queue.skipTo(restTo)
       session.isClaimed = false
       session.token = token
@@ -117,6 +120,7 @@ export class SessionDepartures implements DepartingSessions {
       if (wait !== undefined) return wait(proceed)
       this.#services.journal.putSession(session.record())
       const snapshot = this.#snapshotOf(session, departure.nextPosition)
+      session.queue.pinnedBelow = departure.nextPosition
       commits.whenCommitted(() => {
         if (!isCurrent()) return
         this.#withPendingForwards(session.clientId, snapshot, whole => {
@@ -133,12 +137,12 @@ export class SessionDepartures implements DepartingSessions {
   }
 
   /**
-   * Calls `done` when the snapshot's messages are in memory. If the session still has pending tails or deduplication
-   * state from an earlier migration, the whole queue is loaded.
+   * Calls `done` when the snapshot's messages are in memory. After a recent migration, a short queue is loaded entirely, so that the
+   * snapshot can list all remembered ids that are not in it.
    */
   #whenInMemory(session: Session, { nextPosition }: DepartureMark, done: () => void): void {
-    const isSettled = session.tails.length === 0 && session.arrival === undefined
-    this.#services.reader.readBelow(session, isSettled ? nextPosition : Infinity, done)
+    const loadsAll = session.arrival !== undefined && isShort(session.queue)
+    this.#services.reader.readBelow(session, loadsAll ? Infinity : nextPosition, done)
   }
 
   #whenWatermarksCached({ clientId, history }: Session, done: () => void): void {
@@ -265,6 +269,8 @@ export class SessionDepartures implements DepartingSessions {
     if (session?.departure === undefined) return
     const [oldest] = session.queue.waitingFrom(0, 1)
     if (oldest === undefined || oldest.position >= position) return
+    const { nextPosition, restTo = 0 } = session.departure
+    if (nextPosition < restTo) this.backlogMovedAtMs = this.#services.clock.now()
     session.departure = { ...session.departure, nextPosition: position }
     this.#services.journal.atomically(() => {
       session.dropQueued(position)
@@ -312,11 +318,11 @@ export class SessionDepartures implements DepartingSessions {
 
 /**
  * Returns the position at which a long queue is split. Sent messages and the first unsent ones go in the snapshot, so
- * that the client is served quickly; the rest follow. Returns undefined if everything fits, or if pending tails must be
- * merged into the queue.
+ * that the client is served quickly; the rest follow. Returns undefined if everything fits. While tails are pending, a short queue is not
+ * split, so that the new owner can merge them in memory.
  */
-function snapshotEndOf({ queue, tails }: Session): number | undefined {
-  if (tails.length > 0) return undefined
+function snapshotEndOf({ queue, tails }: Session, mergesBacklogs: boolean): number | undefined {
+  if (tails.length > 0 && (isShort(queue) || !mergesBacklogs)) return undefined
   return queue.firstBeyond(Math.min(limits.snapshotMessagesMax, queue.window), limits.snapshotBytesMax)
 }
 
@@ -359,13 +365,9 @@ function partsOf(session: Session, nextPosition: number): readonly SessionPart[]
   }
   for (const { packetId, id } of session.publications.receipts())
     parts.push({ type: 'received', packetId, id })
-  const allKnown = [...(session.arrival?.known() ?? [])]
-  if (allKnown.length > 0) {
-    // Omit the ids of queued messages. The new owner derives those in the snapshot from its queue, and would treat
-    // those in the tail as duplicates.
-    const queued = new Set(session.queue.waitingFrom(0).map(deliveryKey))
-    for (const known of allKnown) if (!queued.has(idKey(known.id))) parts.push({ type: 'known', ...known })
-  }
+  // The new owner derives the ids of the snapshot's messages from its queue, and would treat those in the tail as duplicates.
+  for (const known of session.arrival?.notWaitingIn(session.queue) ?? [])
+    parts.push({ type: 'known', ...known })
   const { will } = session
   if (will !== undefined) parts.push({ type: 'will', will: willRecord(will) })
   return parts

@@ -8,7 +8,12 @@
 import type { ClientId, Incarnation, NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { LocalMatch } from '../../../core/ports/routing.ts'
-import type { DepartureMark, SessionRecord, TailMark } from '../../../core/ports/storage/session-journal.ts'
+import type {
+  DepartureMark,
+  QueuedId,
+  SessionRecord,
+  TailMark,
+} from '../../../core/ports/storage/session-journal.ts'
 import type { WatermarkRecord } from '../../../core/ports/storage/watermark-archive.ts'
 import { isWillId, type MessageId, type Publication } from '../../../core/publication.ts'
 import type { DeliveryQueue, QueuedMessage } from '../session/delivery-queue.ts'
@@ -36,7 +41,7 @@ interface HistoryOwner {
   readonly subscriptions: Pick<SessionSubscriptions, 'kindFor'>
   readonly departure: DepartureMark | undefined
   saveRecord(): void
-  dropOvertakenWill(will: { readonly position: number }): void
+  dropOvertakenWill(will: QueuedId): void
 }
 
 export class SessionHistory {

@@ -8,14 +8,22 @@
 import type { ClientId, FencingToken, Incarnation, NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { Member } from '../../../core/ports/membership.ts'
-import type { QueuedRecord, StagedOrigin, TailMark } from '../../../core/ports/storage/session-journal.ts'
+import type { StagedOrigin, TailMark } from '../../../core/ports/storage/session-journal.ts'
 import type { ArrivingTails, TailAnswer, TailFrame } from '../../../core/ports/session-ownership.ts'
 import type { SessionEstablisher } from '../connection/session-establisher.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { Session } from '../session/session.ts'
 import { releaseHeld } from './arrival-waits.ts'
 import type { SessionArrivals } from './session-arrivals.ts'
-import { isAwaited, withoutWaits, markOf, releasableTails } from './tail-marks.ts'
+import {
+  awaitsBacklog,
+  closeFinishedTails,
+  hasBacklog,
+  isAwaited,
+  withoutWaits,
+  markOf,
+  releasableTails,
+} from './tail-marks.ts'
 import { type MergerServices, TailMerger } from './tail-merger.ts'
 import type { SessionComponents } from '../session/session-components.ts'
 
@@ -66,7 +74,10 @@ export class SessionTails implements ArrivingTails {
     for (const session of waits.withTails) {
       if (held.loaded.get(session.clientId) !== session) waits.withTails.delete(session)
       else if (session.departure === undefined) {
-        const mark = session.tails.find(tail => !isAwaited(tail) && hasLostDataOf(tail.from, tail.token))
+        // The wait for a backlog has no time limit while the client is offline.
+        const mark = session.tails.find(
+          tail => (!isAwaited(tail) || awaitsBacklog(tail)) && hasLostDataOf(tail.from, tail.token),
+        )
         if (mark !== undefined) this.#end(session, mark, { watermarks: [], isMemberListCurrent: true })
       }
     }
@@ -90,10 +101,12 @@ export class SessionTails implements ArrivingTails {
     const isRouted = (session.arrival?.isRouted ?? true) && releasableTails(session.tails).includes(mark)
     if (session.arrival !== undefined) waits.awaitRoutes(session, session.arrival)
     if (entries.length > 0 && this.#lacksSpace(session, mark)) {
-      if (session.arrival !== undefined) session.arrival.wasTailDeferred = true
+      if (session.arrival !== undefined) session.arrival.isTailOnTime = true
       return 'later'
     }
-    const kept = this.#follow(session, mark, entries)
+    if (entries.length > 0 && followsLaterBacklog(session.tails, mark)) return 'later'
+    const kept = this.#follow(session, mark, frame)
+    if (awaitsBacklog(mark) && kept !== mark) this.#backlogArrived(session, kept)
     if (end === 'caught-up') this.#caughtUp(session, kept, unflushed)
     else if (end === 'complete') this.#end(session, kept, frame)
     return { position: kept.position, isRouted }
@@ -114,7 +127,7 @@ export class SessionTails implements ArrivingTails {
     return this.#components.establisher.claimUnattended(clientId, expiryIntervalSeconds, offeredBy)
   }
 
-  /** True if a tail must stay on the previous owner. A durable queue takes one frame whenever its consumers have received the previous one. */
+  /** True if a tail must stay on the previous owner. Of a backlog, a session takes one frame whenever its consumers have received the previous one. */
   #lacksSpace(session: Session, mark: TailMark): boolean {
     const { room } = this.#services
     if (!room.lacksHeadroom) return false
@@ -122,15 +135,21 @@ export class SessionTails implements ArrivingTails {
     const owner = this.#peers.get(mark.from)
     const isStaying = owner?.state === 'ready' || owner?.isHandingOver === true
     if (!room.isCritical && !(isStaying && session.queue.byteCount >= limits.tailFrameBytes)) return false
-    if (session.isClient) return !session.isConnected
-    return session.queue.firstFrom(0) < mark.position
+    const { queue } = session
+    if (!session.isClient) return queue.firstFrom(0) < mark.position
+    return (
+      !session.isConnected ||
+      (hasBacklog(mark) && queue.firstWaiting < Math.min(mark.position, queue.holdFrom))
+    )
   }
 
   /** Merges a tail's messages into the session's queue. Returns `mark`, advanced to the next position expected from `mark.from`. */
-  #follow(session: Session, mark: TailMark, entries: readonly QueuedRecord[]): TailMark {
-    const last = entries.at(-1)
-    if (last === undefined || last.position < mark.position) return mark
-    const moved = { ...mark, position: last.position + 1 }
+  #follow(session: Session, mark: TailMark, { entries, end }: TailFrame): TailMark {
+    // An owner that has caught up has sent its whole backlog.
+    const backlogEnd = end === 'more' ? 0 : (mark.restTo ?? 0)
+    const position = Math.max((entries.at(-1)?.position ?? -1) + 1, backlogEnd)
+    if (position <= mark.position) return mark
+    const moved = { ...mark, position }
     this.#services.journal.atomically(() => {
       const places = new TailMerger(session, mark, this.#services)
       for (const entry of entries)
@@ -143,6 +162,15 @@ export class SessionTails implements ArrivingTails {
     })
     session.pump()
     return moved
+  }
+
+  /** Called when part of an awaited backlog has been merged, which releases the messages up to its end. */
+  #backlogArrived(session: Session, mark: TailMark): void {
+    if (session.arrival !== undefined) session.arrival.isTailOnTime = true
+    if (session.tails.length === 1) return releaseHeld(session)
+    if (!hasBacklog(mark)) closeFinishedTails(session.queue, session.tails)
+    // Commit first: after a restart with the old `tails`, other owners' messages that were already sent would count as never sent.
+    this.#components.commits.whenCommitted(() => releaseHeld(session))
   }
 
   #caughtUp(session: Session, mark: TailMark, unflushed: readonly NodeId[]): void {
@@ -167,4 +195,9 @@ export class SessionTails implements ArrivingTails {
     if (isLast) session.unload()
     else this.#components.waits.reportRouted(session)
   }
+}
+
+/** True if a tail's late messages must wait for a later owner's backlog, which may include the late messages that precede them. */
+function followsLaterBacklog(tails: readonly TailMark[], mark: TailMark): boolean {
+  return mark.isPassed === true && tails.slice(tails.indexOf(mark) + 1).some(awaitsBacklog)
 }

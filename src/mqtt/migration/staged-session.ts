@@ -58,6 +58,18 @@ export class StagedSession {
     return staged
   }
 
+  /** Returns the journaled parts. */
+  parts(): SessionPart[] {
+    const { subscriptions, queue, sent, received, known, will } = this
+    return [
+      ...subscriptions.map(subscription => ({ type: 'subscription', subscription }) as const),
+      ...queue.map(entry => ({ type: 'entry', entry, wasSent: sent.has(entry.position) }) as const),
+      ...received.map(({ packetId, id }) => ({ type: 'received', packetId, id }) as const),
+      ...known.map(({ id }) => ({ type: 'known', id }) as const),
+      ...(will === undefined ? [] : [{ type: 'will', will } as const]),
+    ]
+  }
+
   /** True if the part is valid, within limits and in order. */
   accepts(part: SessionPart): boolean {
     if (part.type === 'subscription') return parseFilter(part.subscription.filter) !== undefined

@@ -4,6 +4,9 @@
  * node with pending forwards for a previous owner returns, another gap is reserved for those forwards, ahead of all later
  * messages. If it has some for several owners, each gets a gap, in their order.
  *
+ * A backlog keeps its positions on every owner, so several owners can each hold parts of it. Delivery stops at the lowest position that one
+ * of them has yet to send.
+ *
  * Invariant: the positions of one owner's messages precede those of the messages routed directly to the next. A message that arrives after
  * delivery has passed its position gets a later one (`Session.addTail`).
  */
@@ -42,7 +45,24 @@ function positionAfterTail(mark: TailMark): number {
  */
 export function heldFrom(tails: Tails): number {
   const awaited = tails.find(({ isPassed }) => isPassed !== true)
-  return Math.min(awaited === undefined ? Infinity : positionAfterTail(awaited), endOfGap(heldAt(tails)))
+  const afterTail = awaited === undefined ? Infinity : positionAfterTail(awaited)
+  return Math.min(afterTail, endOfGap(heldAt(tails)), awaitedBacklogPosition(tails) ?? Infinity)
+}
+
+/** True if the previous owner may have further messages that were queued before the session left it. */
+export function hasBacklog({ position, restTo = 0 }: TailMark): boolean {
+  return position < restTo
+}
+
+/** True if newer messages are held for the previous owner's backlog. */
+export function awaitsBacklog(mark: TailMark): boolean {
+  return hasBacklog(mark) && mark.isPassed !== true
+}
+
+/** Returns the lowest position that an awaited backlog has yet to fill, or undefined if none is awaited. */
+export function awaitedBacklogPosition(tails: Tails): number | undefined {
+  const positions = tails.filter(awaitsBacklog).map(({ position }) => position)
+  return positions.length === 0 ? undefined : Math.min(...positions)
 }
 
 /** True if newer messages are held for this tail. */
@@ -86,12 +106,13 @@ export function gapAfterReturn(tails: Tails, own: TailMark, queue: DeliveryQueue
 
 /**
  * Closes the queue positions reserved for migration tails, stopping at the first tail that is still awaited there, so that late
- * messages of the closed tails are not inserted ahead of newer ones.
+ * messages of the closed tails are not inserted ahead of newer ones. The positions of an awaited backlog stay open.
  */
 export function closeFinishedTails(queue: DeliveryQueue, tails: Tails): void {
   const awaited = tails.findIndex(mark => mark.isPassed !== true && mark.heldAt === undefined)
   const last = (awaited < 0 ? tails : tails.slice(0, awaited)).at(-1)
-  if (last !== undefined) queue.pass(positionAfterTail(last))
+  const openFrom = awaitedBacklogPosition(tails) ?? Infinity
+  if (last !== undefined) queue.pass(Math.min(positionAfterTail(last), openFrom - 1))
 }
 
 /** Returns the end of the reserved range of queue positions that starts at `position`. */
@@ -106,11 +127,6 @@ export function withoutWaits({
   ...mark
 }: TailMark): TailMark {
   return { ...mark, isPassed: true }
-}
-
-/** Returns the next expected position if the rest of a long queue is awaited from a previous owner, else undefined. */
-export function awaitedBacklogPosition(tails: Tails): number | undefined {
-  return tails.find(({ position, restTo = 0, isPassed }) => position < restTo && isPassed !== true)?.position
 }
 
 /** Returns the first position of messages that reached the previous owner after the session left; without `restTo`, the next due. */

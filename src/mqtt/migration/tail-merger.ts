@@ -9,6 +9,7 @@
  * Invariant: waiting messages of a tail are sent in the tail's order, unless delivery has passed their positions, as after a timeout. Only a
  * retained will can be sent earlier.
  */
+import type { NodeId } from '../../../core/ids.ts'
 import type { QueuedRecord, TailMark } from '../../../core/ports/storage/session-journal.ts'
 import { isWillId, FIRST_WILL_NUMBER, type MessageId } from '../../../core/publication.ts'
 import { isReplacedByOwnClient } from '../../../core/retained/late-will.ts'
@@ -27,6 +28,7 @@ export class TailMerger {
   readonly qos2Ids: MessageId[] = []
   readonly #session: Session
   readonly #services: MergerServices
+  readonly #owner: NodeId
   readonly #from: number
   readonly #restTo: number
   readonly #gap: number
@@ -34,21 +36,22 @@ export class TailMerger {
   readonly #isOwnTail: boolean
   /** The number of wills inserted into the tail. Its later messages move back by as many positions. */
   #shift = 0
-  /** Waiting messages from position `#from` on, by `deliveryKey`. Built when the first duplicate arrives. */
+  /** Messages that wait in memory from position `#from` on, by `deliveryKey`. Built when the first duplicate arrives. */
   #waiting: Map<string, QueuedRecord> | undefined
   /** The wills that `#waiting` had when it was built. */
   #willsByTopic = new Map<string, QueuedRecord[]>()
 
   /**
-   * `mark` describes the previous owner's tail, if there is one; `mark.position` is the position of the tail's next message. An instance is
+   * `mark` describes the previous owner's tail; `mark.position` is the position of the tail's next message. An instance is
    * valid for one event loop turn.
    */
-  constructor(session: Session, mark: TailMark | undefined, services: MergerServices) {
+  constructor(session: Session, mark: TailMark, services: MergerServices) {
     this.#session = session
     this.#services = services
-    this.#from = mark?.position ?? Infinity
-    this.#restTo = mark?.restTo ?? 0
-    const isOwnTail = mark !== undefined && !session.tails.includes(mark)
+    this.#owner = mark.from
+    this.#from = mark.position
+    this.#restTo = mark.restTo ?? 0
+    const isOwnTail = !session.tails.includes(mark)
     this.#gap = isOwnTail ? gapAfterReturn(session.tails, mark, session.queue) : gapFor(session.tails, mark)
     this.#isOwnTail = isOwnTail
   }
@@ -66,7 +69,10 @@ export class TailMerger {
       if (entry.target !== undefined) this.left.push(entry)
       return
     }
-    const isRepeated = session.arrival?.isRepeated(deliveryId(entry)) === true
+    const isRepeated =
+      wanted === 'queued'
+        ? session.arrival?.isRepeatedInBacklog(entry, this.#owner) === true
+        : session.arrival?.isRepeated(deliveryId(entry)) === true
     if (isWillId(publication.id) && entry.target === undefined)
       session.arrival?.forgetDirectWill(publication.topic)
     // Mark the message as received; otherwise a publisher's retransmission could be delivered again.
@@ -87,7 +93,7 @@ export class TailMerger {
     } else if (publication.id !== undefined) {
       const waiting = this.#waitingById()
       const key = deliveryKey(entry)
-      const copy = waiting.get(key)
+      const copy = waiting.get(key) ?? this.#storedCopyOf(entry)
       if (copy === undefined) return
       // Move a message only once: a restarted owner may have it twice in its tail.
       waiting.delete(key)
@@ -95,6 +101,17 @@ export class TailMerger {
       this.#dropWillsOvertakenBy(copy)
       session.advance(copy, position + this.#shift, this.#gap)
     }
+  }
+
+  /**
+   * Returns a duplicate with the position of its disk-only copy, which it can then replace without a read. That copy may not have expired
+   * yet, even if the duplicate has. Shared subscriptions need no order.
+   */
+  #storedCopyOf(entry: QueuedRecord): QueuedRecord | undefined {
+    const session = this.#session
+    if (entry.target !== undefined || session.isExpired(entry.publication)) return undefined
+    const position = session.arrival?.storedPositionOf(entry.publication.id, session.queue)
+    return position === undefined || position < this.#from ? undefined : { ...entry, position }
   }
 
   /** Once delivery has passed a retained message's position, its client's newer will or status may already have been sent. */

@@ -30,8 +30,6 @@ export class QueueReader {
   readonly #commits: CommitWaiters
   /** Callbacks of `readBelow` calls in progress. */
   readonly #waiting = new Map<DeliveryQueue, (() => void)[]>()
-  /** Callbacks of `whenAllRead` calls in progress, by the queue whose read they wait for. */
-  readonly #waitingForAll = new Map<DeliveryQueue, (() => void)[]>()
   /** Callbacks of `readFirst` calls in progress. */
   readonly #waitingForFirst = new Map<DeliveryQueue, () => void>()
   /** Queues whose read failed. The failure is assumed to be permanent, so they are not read again. */
@@ -79,14 +77,6 @@ export class QueueReader {
     this.read(owner)
   }
 
-  /** Calls `done`, possibly synchronously, once no `readBelow` of all of `queue` is in progress. A failed read counts as ended. */
-  whenAllRead(queue: DeliveryQueue, done: () => void): void {
-    if (!this.#waiting.has(queue) || queue.pinnedBelow < Infinity) return done()
-    const waiting = this.#waitingForAll.get(queue) ?? []
-    waiting.push(done)
-    this.#waitingForAll.set(queue, waiting)
-  }
-
   /** Stops reading. Must be called before the store is closed. */
   stop(): void {
     this.#isStopped = true
@@ -125,7 +115,6 @@ export class QueueReader {
       this.#failed.add(queue)
       this.#waiting.delete(queue)
       this.#firstRead(queue)
-      this.#readEnded(queue)
       return
     }
     queue.isReading = false
@@ -133,7 +122,6 @@ export class QueueReader {
     const waiting = this.#waiting.get(queue) ?? []
     this.#waiting.delete(queue)
     for (const done of waiting) done()
-    this.#readEnded(queue)
     if (!queue.isOver) owner.pump()
   }
 
@@ -142,12 +130,6 @@ export class QueueReader {
     const { journal } = this.#components
     if (await journal.recoverQueued(clientId, position)) return
     if (!queue.isOver && queue.drop(position)) journal.dequeue(clientId, position)
-  }
-
-  #readEnded(queue: DeliveryQueue): void {
-    const waiting = this.#waitingForAll.get(queue) ?? []
-    this.#waitingForAll.delete(queue)
-    for (const done of waiting) this.whenAllRead(queue, done)
   }
 
   #firstRead(queue: DeliveryQueue): void {

@@ -224,9 +224,10 @@ export abstract class SessionDelivery extends SessionSending {
       storeSequence: qos === 2 && group !== undefined ? journal.appended : 0,
     }
     if (this.isJournaled) message.storeSequence = journal.enqueue(this.clientId, message, this.isDormant)
+    this.existingHistory?.arrival?.noteQueued(message)
     const copyCount = overlaps.copyCount(match)
     if (maySend && copyCount === 1 && this.sendAtOnce(queue, message, publication)) return true
-    const mayUnload = this.isJournaled && group === undefined && this.tails.length === 0
+    const mayUnload = this.isJournaled && group === undefined && !this.keepsForMerging(queue)
     if (mayUnload && (this.isDormant || queue.isBeyondWindow(position))) queue.addStored(position, byteCount)
     else queue.add(message)
     queue.skipTo(position + copyCount) // each copy will need a packet identifier

@@ -5,7 +5,12 @@
 import type { Backlog } from '../../../core/disk-share.ts'
 import type { ClientId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
-import type { DepartureMark, QueuedRecord, TailMark } from '../../../core/ports/storage/session-journal.ts'
+import type {
+  DepartureMark,
+  QueuedId,
+  QueuedRecord,
+  TailMark,
+} from '../../../core/ports/storage/session-journal.ts'
 import { queuedBytes, type Publication } from '../../../core/publication.ts'
 import { loggedName } from '../client-warning.ts'
 import { DeliveryQueue, PACKET_IDS } from './delivery-queue.ts'
@@ -13,6 +18,7 @@ import type { MqttServices } from '../mqtt-services.ts'
 import type { SessionClient } from './session-client.ts'
 import type { Subscriber } from './slow-subscribers.ts'
 import type { SessionHistory } from '../migration/session-history.ts'
+import { fitsMerge, fitsReturn } from '../migration/merge-limits.ts'
 import { endOfGap } from '../migration/tail-marks.ts'
 
 /** Held publishers resume once a full session has drained to this fraction of its limits, or earlier on a timeout or disconnect. */
@@ -32,6 +38,8 @@ export abstract class SessionQueue implements Backlog {
   isEnded = false
   /** Set while the session is migrating away; deliveries at QoS ≥ 1 are then queued for the new owner. */
   departure: DepartureMark | undefined
+  /** True while the departing session is migrating back to this node. */
+  isReturning = false
   /** Undefined until `history` is first used. */
   existingHistory: SessionHistory | undefined
   /** Messages below this position may have been queued under another user or ACL, or on another node, so they are authorized again. */
@@ -220,12 +228,17 @@ export abstract class SessionQueue implements Backlog {
     for (const message of this.existingQueue?.dropBelow(position) ?? []) this.forget(message.position)
   }
 
-  /**
-   * Evicts a journaled session's messages beyond the in-memory window. Skipped while migration tails are pending, because a tail's messages
-   * may have to be inserted among the evicted ones.
-   */
+  /** Evicts a journaled session's messages beyond the in-memory window. While tails are pending, `keepsForMerging` limits them instead. */
   unload(): void {
-    if (this.isJournaled && this.tails.length === 0) this.existingQueue?.unload()
+    const queue = this.existingQueue
+    if (!this.isJournaled || queue === undefined) return
+    if (this.tails.length === 0) queue.unload()
+    else queue.pinnedBelow = 0
+  }
+
+  /** True if a new message stays in memory even beyond the window, so that `TailMerger` can compare it with a tail's. */
+  protected keepsForMerging(queue: DeliveryQueue): boolean {
+    return this.isReturning ? fitsReturn(queue) : this.tails.length > 0 && fitsMerge(queue)
   }
 
   /**
@@ -251,8 +264,9 @@ export abstract class SessionQueue implements Backlog {
   }
 
   /** Drops a waiting will that would follow its client's newer status. */
-  dropOvertakenWill(will: Pick<QueuedRecord, 'position'>): void {
+  dropOvertakenWill(will: QueuedId): void {
     this.removeWaiting(will.position)
+    this.existingHistory?.arrival?.noteRemoved(will)
     this.services.stats.willsSuperseded++
   }
 
@@ -273,8 +287,10 @@ export abstract class SessionQueue implements Backlog {
     const { position, target, publication } = record
     if (target !== undefined) this.services.sharedRecipients.add(this.clientId)
     const queue = this.queue
-    // A single tail arrives in order, so none of its later messages has to be inserted among those left on disk.
-    if (this.isJournaled && target === undefined && this.tails.length <= 1 && queue.isBeyondWindow(position))
+    this.existingHistory?.arrival?.noteQueued(record)
+    // Only another tail can bring one of these messages again.
+    const mayUnload = this.tails.length <= 1 || !this.keepsForMerging(queue)
+    if (this.isJournaled && target === undefined && mayUnload && queue.isBeyondWindow(position))
       queue.addStored(position, queuedBytes(publication))
     else queue.insert({ ...record, duplicate: false, storeSequence })
   }

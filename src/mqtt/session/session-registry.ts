@@ -235,9 +235,9 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
    * Resolves a staged session after a restart: activates it under `token`, or discards it if `token` is undefined, which means that the
    * ownership record does not show a migration to this node.
    */
-  settleStaged(clientId: ClientId, token: FencingToken | undefined): void {
+  async settleStaged(clientId: ClientId, token: FencingToken | undefined): Promise<void> {
     if (token === undefined) this.arrivals.discard(clientId)
-    else this.arrivals.activate(clientId, token, false)
+    else await this.arrivals.activateRestored(clientId, token)
   }
 
   onConnectionClosed(connection: ClientConnection, detail: string, withWill: boolean): void {

@@ -89,8 +89,18 @@ export abstract class WaitingMessages {
     return this.#stored?.first ?? Infinity
   }
 
+  /** Like `firstStored`, from `start` on. */
+  firstStoredFrom(start: number): number {
+    return this.#stored?.firstFrom(start) ?? Infinity
+  }
+
+  /** True if the message at this position is on disk only. */
+  isStored(position: number): boolean {
+    return this.#stored?.has(position) === true
+  }
+
   /** Bytes of the messages waiting in memory. */
-  get #waitingBytes(): number {
+  get waitingBytes(): number {
     return this.byteCount - this.#storedBytes - this.inflightBytes
   }
 
@@ -131,7 +141,7 @@ export abstract class WaitingMessages {
     if (position > this.firstStored) return true
     const inMemory = this.#waiting.length - this.#head
     if (inMemory === 0) return false
-    if (this.#waitingBytes >= this.window * 1024) return true
+    if (this.waitingBytes >= this.window * 1024) return true
     return inMemory >= this.window && this.#indexOf(position) - this.#head >= this.window
   }
 
@@ -158,7 +168,7 @@ export abstract class WaitingMessages {
     if (firstStored < this.pinnedBelow) return true
     const isEmpty = this.#indexOf(firstStored) === this.#head
     const isShort = this.#indexOf(firstStored) - this.#head < this.readAhead
-    return isEmpty || (isShort && this.#waitingBytes < this.readAhead * 1024)
+    return isEmpty || (isShort && this.waitingBytes < this.readAhead * 1024)
   }
 
   /** True if `wantsMore` holds and at most half of `readAhead` waits ahead of the first disk-only one. */
@@ -197,7 +207,7 @@ export abstract class WaitingMessages {
     this.pinnedBelow = 0
     let left = window
     let bytesLeft = window * 1024
-    if (this.#waiting.length - this.#head <= left && this.#waitingBytes <= bytesLeft) return
+    if (this.#waiting.length - this.#head <= left && this.waitingBytes <= bytesLeft) return
     const kept: QueuedMessage[] = []
     for (const message of this.#waiting.slice(this.#head)) {
       const { position, target, duplicate, qos } = message
@@ -239,6 +249,19 @@ export abstract class WaitingMessages {
     this.skipTo(positions.lastBelow(Infinity) + 1)
   }
 
+  /** Removes the disk-only messages, for another queue's `restoreRest`. Returns undefined if there are none. */
+  takeStored(): UnloadedMessages | undefined {
+    const positions = this.#stored
+    if (positions === undefined || positions.size === 0) return undefined
+    const bytes = this.#storedBytes
+    this.#stored = undefined
+    this.#storedBytes = 0
+    this.byteCount -= bytes
+    this.#totals.bytes -= bytes
+    this.#totals.messages -= positions.size
+    return { positions, bytes, ids: [] }
+  }
+
   /** Ensures that new messages get this position or a higher one. */
   skipTo(position: number): void {
     this.nextPosition = Math.max(this.nextPosition, position)
@@ -256,7 +279,7 @@ export abstract class WaitingMessages {
 
   /** Whether a message can still be put at this position with `insert`. */
   isOpen(position: number): boolean {
-    if (position <= this.#passed || this.#stored?.has(position) === true) return false
+    if (position <= this.#passed || this.isStored(position)) return false
     return this.#waiting[this.#indexOf(position)]?.position !== position
   }
 
@@ -334,7 +357,7 @@ export abstract class WaitingMessages {
   dropFirstFrom(start: number): number | undefined {
     const index = this.#indexOf(start)
     const inMemory = this.#waiting[index]
-    const position = Math.min(inMemory?.position ?? Infinity, this.#stored?.firstFrom(start) ?? Infinity)
+    const position = Math.min(inMemory?.position ?? Infinity, this.firstStoredFrom(start))
     if (position === Infinity) return undefined
     if (position === inMemory?.position) {
       // Moving the spared messages up costs less than moving all later ones down.
@@ -354,8 +377,7 @@ export abstract class WaitingMessages {
   firstBeyond(messagesMax: number, bytesMax: number): number | undefined {
     let [messagesLeft, bytesLeft] = [messagesMax, bytesMax]
     for (let position = this.firstFrom(0); position < Infinity; position = this.firstFrom(position + 1)) {
-      const message =
-        this.#stored?.has(position) === true ? undefined : this.#waiting[this.#indexOf(position)]
+      const message = this.isStored(position) ? undefined : this.#waiting[this.#indexOf(position)]
       if (message?.duplicate ?? position < this.#sentBelow) continue
       if (messagesLeft-- <= 0 || bytesLeft <= 0) return position
       bytesLeft -= message === undefined ? this.#largestStoredBytes : bytesOf(message)
@@ -373,17 +395,14 @@ export abstract class WaitingMessages {
   drop(position: number): boolean {
     const index = this.#indexOf(position)
     if (this.#waiting[index]?.position === position) this.count(this.#waiting.splice(index, 1)[0]!, -1)
-    else if (this.#stored?.has(position) === true) this.#dropStored(position)
+    else if (this.isStored(position)) this.#dropStored(position)
     else return false
     return true
   }
 
   /** The first position of a message from `start` on; Infinity when there is none. */
   firstFrom(start: number): number {
-    return Math.min(
-      this.#waiting[this.#indexOf(start)]?.position ?? Infinity,
-      this.#stored?.firstFrom(start) ?? Infinity,
-    )
+    return Math.min(this.#waiting[this.#indexOf(start)]?.position ?? Infinity, this.firstStoredFrom(start))
   }
 
   protected get firstInMemory(): QueuedMessage | undefined {

@@ -48,17 +48,21 @@ export class EnqueueTimes {
 
   /**
    * Returns the record of a message from a migration tail, with its enqueue time adjusted if necessary to keep times in
-   * queue order. `successor` is the next message that waits in memory, if any.
+   * queue order. `successor` is the next message that waits in memory, if any. `isLast`: no later one waits on disk either.
    */
-  place(record: QueuedRecord, successor: Publication | undefined): QueuedRecord {
+  place(
+    record: QueuedRecord,
+    successor: Publication | undefined,
+    isLast = successor === undefined,
+  ): QueuedRecord {
     const { position, publication } = record
     const originalUs = metadataOf(publication).enqueuedUs
     if (originalUs === 0) return record
     const minUs = position > this.#lastPlaced.position ? this.#lastPlaced.enqueuedUs : 0
-    const enqueuedUs =
-      successor === undefined
-        ? (this.#lastUs = Math.max(originalUs, this.#lastUs))
-        : Math.min(Math.max(originalUs, minUs), metadataOf(successor).enqueuedUs || Infinity)
+    const maxUs = (successor && metadataOf(successor).enqueuedUs) || Infinity
+    const enqueuedUs = isLast
+      ? (this.#lastUs = Math.max(originalUs, this.#lastUs))
+      : Math.min(Math.max(originalUs, minUs), maxUs)
     this.#lastPlaced = { position, enqueuedUs }
     if (enqueuedUs === originalUs) return record
     return { ...record, publication: withMetadata(publication, { enqueuedUs }) }

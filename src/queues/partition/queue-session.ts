@@ -288,7 +288,8 @@ export class QueueSession extends Session {
 
   protected override insert(record: QueuedRecord): void {
     const [successor] = this.queue.waitingFrom(record.position, 1)
-    super.insert(this.times.place(record, successor?.publication))
+    const isLast = successor === undefined && this.queue.firstStoredFrom(record.position) === Infinity
+    super.insert(this.times.place(record, successor?.publication, isLast))
     this.insertedAt = this.services.journal.appended
   }
 

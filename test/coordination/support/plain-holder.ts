@@ -40,11 +40,12 @@ export function plainHolder(
       ...overrides.departures,
     },
     arrivals: {
+      mayArrive: () => true,
       begin() {},
       stage: () => true,
       discard() {},
       whenStaged(_clientId, done) {
-        done()
+        done(true)
       },
       ...overrides.arrivals,
     },

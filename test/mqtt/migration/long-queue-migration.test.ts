@@ -99,6 +99,7 @@ describe('A migrating session with a long queue', function () {
     await queued(1)
     b.broker.sessions.tails.take = () => 'later'
     await connectAndResume(b).then(client => client.vanish())
+    c.publish('t/1', `${COUNT}`, 1) // routed to the old owner, which must read it to merge it
     await cluster.advance(200)
     const disk = Promise.withResolvers<void>()
     const readQueue = a.journal.readQueue.bind(a.journal)
@@ -114,7 +115,10 @@ describe('A migrating session with a long queue', function () {
     disk.resolve()
     await cluster.advance(3000)
     const { snapshotMessagesMax } = limits // the client may have acknowledged these on node b
-    assert.deepEqual(textsOf(returning).slice(snapshotMessagesMax - COUNT), range(snapshotMessagesMax, COUNT))
+    assert.deepEqual(
+      textsOf(returning).slice(snapshotMessagesMax - COUNT - 1),
+      range(snapshotMessagesMax, COUNT + 1),
+    )
   })
 
   it('receives a will at the end of its queue once, even if the will is republished meanwhile', async () => {

@@ -64,7 +64,7 @@ describe('QueueReader', () => {
       assert.deepEqual([reported, reads, queue.storedCount], [[], stoppedRead, 1])
     })
 
-  it('calls back `whenAllRead`, but not `readBelow`, if the read of an entire queue fails', async () => {
+  it('does not call back `readBelow` if the read fails', async () => {
     const clock = new VirtualClock()
     const queue = new DeliveryQueue({ messages: 0, bytes: 0, inflightBytes: 0 }, 2)
     queue.addStored(1, 1)
@@ -75,10 +75,8 @@ describe('QueueReader', () => {
     reader.readBelow({ clientId: 'c', queue, pump: () => undefined }, Infinity, () =>
       called.push('readBelow'),
     )
-    reader.whenAllRead(queue, () => called.push('whenAllRead'))
-    assert.equal(called.length, 0)
     await clock.advance(10)
-    assert.deepEqual(called, ['whenAllRead'])
+    assert.deepEqual(called, [])
   })
 
   it('reloads a message that was found on a retry and then evicted from memory during a later read', async () => {
