@@ -59,6 +59,19 @@ export class ClientDirectory {
     return false
   }
 
+  /** The messages that have yet to follow their sessions to other nodes. Takes time in proportion to the loaded sessions. */
+  get departingMessageCount(): number {
+    let count = 0
+    for (const { departure, queuedCount } of this.#registry.held.loaded.values())
+      if (departure !== undefined) count += queuedCount
+    return count
+  }
+
+  /** See `SessionDepartures.backlogMovedAtMs`. */
+  get backlogMovedAtMs(): number {
+    return this.#registry.departures.backlogMovedAtMs
+  }
+
   /** Number of orphaned shared-subscription messages that are still to be redistributed. */
   get orphanedCount(): number {
     return this.#registry.orphans.count

@@ -30,6 +30,8 @@ type DrainableClients = Pick<
   | 'sessionCount'
   | 'expectsSessions'
   | 'hasDepartures'
+  | 'departingMessageCount'
+  | 'backlogMovedAtMs'
   | 'held'
   | 'holds'
   | 'setDraining'
@@ -256,6 +258,7 @@ export class Drain {
       if (messagesForMembers === 0) return 'members to confirm that no messages are in flight to this node'
       return `members to accept ${counted(messagesForMembers, 'message')}`
     }
+    if (this.#isMovingBacklog) return `${counted(clients.departingMessageCount, 'queued message')} to migrate`
     if (this.#awaitsOfflineNodes) {
       const names = member.absent().join(', ')
       return `offline nodes (${names}) that may have messages for ${counted(clients.sessionCount, 'migrated session')}; start them, or run: grapevine nodes forget`
@@ -272,7 +275,8 @@ export class Drain {
     if (options.offlineSessions === 'keep') return this.#awaitClients(targets.length > 0)
     this.#adjustPace(options)
     if (targets.length > 0) this.#offerSome(targets)
-    if (targets.length === 0 || this.#awaitsOfflineNodes || this.#awaitsFailover) this.#endIfStalled(options)
+    const isBlocked = targets.length === 0 || this.#awaitsOfflineNodes || this.#awaitsFailover
+    if (isBlocked && !this.#isMovingBacklog) this.#endIfStalled(options)
     else this.#stalledSinceMs = undefined
     this.#checkDrained()
   }
@@ -280,7 +284,7 @@ export class Drain {
   /** Calls the `whenEnded` listeners once all clients are disconnected and have had time to take their sessions to another node. */
   #awaitClients(hasTarget: boolean): void {
     const { clock, clients, reconnects } = this.#ports
-    if (clients.connectionCount > 0 || reconnects.reconnecting > 0) return
+    if (clients.connectionCount > 0 || reconnects.reconnecting > 0 || this.#isMovingBacklog) return
     if (hasTarget && reconnects.hasWaitingSession(RETURN_BEFORE_RESTART_MS)) return
     if (clock.now() - reconnects.activeAtMs >= TAIL_MS || !clients.hasDepartures) this.#end()
   }
@@ -299,6 +303,11 @@ export class Drain {
     this.#stalledSinceMs ??= clock.now()
     if (isForced && clients.connectionCount > 0) return
     if (clock.now() - this.#stalledSinceMs >= STALLED_AFTER_MS) this.#end()
+  }
+
+  get #isMovingBacklog(): boolean {
+    const { clock, clients } = this.#ports
+    return clock.now() - clients.backlogMovedAtMs < TAIL_MS
   }
 
   /** True if sessions remain, the last scan found them all handed over, none is expected, and an offline node may hold their messages. */

@@ -205,8 +205,9 @@ export class BrokerControl implements NodeControl {
    * refused. A started drain continues after that, and the node does not accept clients again, unless `cancelDrain` is called.
    */
   drainWithin(options: DrainOptions, timeoutMs: number | undefined): Promise<DrainStatus> {
-    const { clock } = this.#context
-    const deadline = new DrainDeadline(clock, this.#reconnects, timeoutMs)
+    const { clock, clients } = this.#context
+    const movedAtMs = (): number => Math.max(this.#reconnects.activeAtMs, clients.backlogMovedAtMs)
+    const deadline = new DrainDeadline(clock, movedAtMs, timeoutMs)
     if (!this.#drain.start({ ...options, disconnectByMs: deadline.disconnectByMs }).isStarted)
       return Promise.resolve(this.#drain.status())
     this.#deadline = deadline

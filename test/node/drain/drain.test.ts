@@ -65,6 +65,8 @@ class DrainHarness {
           return harness.expectsSessions
         },
         hasDepartures: false,
+        departingMessageCount: 0,
+        backlogMovedAtMs: -Infinity,
         held: () => sessions.values(),
         holds: clientId => sessions.has(clientId),
         setDraining: isDraining => (this.refusesConnects = isDraining),
