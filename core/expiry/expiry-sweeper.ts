@@ -1,5 +1,5 @@
 /**
- * Removes expired messages from backlogs in the background, wherever in the backlog they are (PROTOCOL 1.18).
+ * Removes expired messages from backlogs in the background, wherever in the backlog they are (PROTOCOL 1.19).
  *
  * Each backlog with expiring messages has an `ExpiryIndex`, and only the blocks that it reports as due are read. The backlogs take turns,
  * one page at a time. A full backlog goes first, and may exceed its limits until its expired messages are gone (`isMakingRoom`).

@@ -27,6 +27,8 @@ const INFLIGHT_MAX = 1000
 /** Interval for noticing deleted tenants, a change of the cluster time and the end of a suspension. */
 const SWEEP_INTERVAL_MS = 1000
 const RETRY_MS = 1000
+/** Covers the rounding of the timeline, on which messages expire. */
+const EXPIRY_MARGIN_MS = 10
 /** Due messages that are examined in one turn, including those that are set aside for a slow subscriber. */
 const DUE_PER_TURN_MAX = 5000
 const DISCARDS_PER_COMMIT_MAX = 2048
@@ -45,7 +47,7 @@ export interface DelayPorts extends ClockAndLogger {
 interface DelayedMessage {
   readonly delivery: Delivery
   readonly dueMs: number
-  /** Later than `dueMs` after a refusal. */
+  /** Later than `dueMs` after a refusal, and earlier if the message expires first. */
   attemptAtMs: number
   readonly usage: Usage | undefined
 }
@@ -147,7 +149,10 @@ export class DelayScheduler {
   #add(delivery: Delivery): void {
     const { dueMs, tenant } = headerOf(delivery.publication)
     const usage = tenant && this.#tenants.add(tenant, queuedBytes(delivery.publication))
-    this.#waiting.add({ delivery, dueMs, attemptAtMs: dueMs, usage })
+    const { expiresAtMs = Infinity } = delivery.publication
+    const leftMs = expiresAtMs - this.dispatcher.session.services.timeline.now()
+    const attemptAtMs = Math.min(dueMs, this.#ports.clock.wallNow() + leftMs + EXPIRY_MARGIN_MS)
+    this.#waiting.add({ delivery, dueMs, attemptAtMs, usage })
     this.#scheduleWake()
   }
 
@@ -205,6 +210,11 @@ export class DelayScheduler {
       ports.isBanned(header) ||
       (header.tenant !== undefined && isDeleted(header.tenant, ports.tenants()))
     if (isObsolete) return this.#settle(message, 'expired')
+    if (message.attemptAtMs < message.dueMs) {
+      // The clock was set forward, so the message has not expired after all.
+      message.attemptAtMs = message.dueMs
+      return this.#waiting.add(message)
+    }
     this.#overdue.add(message)
     if (this.#paused.setAside(header.topic, message)) return
     this.#inflight++

@@ -66,6 +66,15 @@ describe('A message to $delayed/N/TOPIC', function () {
     assert.equal(subscriber.messages[0]?.properties?.messageExpiryInterval, 57)
   })
 
+  it('frees its place when it expires, long before it is due', async () => {
+    const { publisher, subscriber } = await start({ messagesMax: 1 })
+    publisher.publish('$delayed/3600/stale', 'x', { properties: { messageExpiryInterval: 2 } })
+    await delay.pass(3)
+    publisher.publish('$delayed/1/live')
+    await delay.pass(2)
+    assert.deepEqual([subscriber.topics, delay.status.queue.expired], [['live'], 1])
+  })
+
   it('is stored once if it is retransmitted at QoS 2', async () => {
     const { publisher, subscriber } = await start()
     for (const dup of [false, true]) publisher.publish('$delayed/1/a', 'x', { qos: 2, messageId: 1, dup })
