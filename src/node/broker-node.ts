@@ -170,7 +170,7 @@ export class BrokerNode implements NodeStatusSource {
     this.retainedReplication.start(incarnation, () => this.#receivesChanges())
     this.interest.start(this.#options.nodeId, incarnation)
     this.coordinator.mode.serve(this.interest.feeds, () => this.control.etcdModeLoad())
-    this.#ports.journal.payloads.deleteUnused()
+    this.#ports.journal.deleteLeftovers()
     this.#membersChanged(this.coordinator.members)
     this.coordinator.ownership.resumeMigrations()
     // A promoted replica's sessions are about to leave, so they are not worth converting.

@@ -32,6 +32,8 @@ import {
   decodeSubscription,
   decodeSubscriptionList,
   decodeWill,
+  isTombstone,
+  type QueueRow,
   type ReferringRow,
 } from './session-record-codec.ts'
 import { SessionRows } from './session-rows.ts'
@@ -169,6 +171,7 @@ export class SessionLoader {
       case 'subscription':
         throw corrupt(key, 'its client id is not encoded as the journal encodes it')
       case 'queued': {
+        if (isTombstone(stored)) return this.#addDeleted(rows, decodeQueueEntry(key, value, parsed.position))
         const row = decodeQueueEntry(key, value, parsed.position)
         const isHead = isOver || this.#isInHead(stored)
         if (!('isReleased' in row)) this.#queueBytes += bytesOf(row)
@@ -195,6 +198,11 @@ export class SessionLoader {
         stored.will = decodeWill(key, value)
         rows.hasWill = true
     }
+  }
+
+  #addDeleted(rows: SessionRows, row: QueueRow): void {
+    if ('reference' in row) this.#resolve(rows, row, false)
+    rows.addPosition(row.position)
   }
 }
 

@@ -17,6 +17,7 @@ import type {
   WillRecord,
 } from '../../core/ports/storage/session-journal.ts'
 import type { StoreOperation } from '../../core/ports/storage/store.ts'
+import { DeletedQueues } from './deleted-queues.ts'
 import type { JournalWriter } from './journal-writer.ts'
 import { pagesOf } from './pages.ts'
 import { StoreSharedPayloads } from './payloads/store-shared-payloads.ts'
@@ -32,7 +33,13 @@ import {
   type Slot,
   willKey,
 } from './session-keys.ts'
-import { encodeKnown, encodeReceived, encodeSession, encodeWill } from './session-record-codec.ts'
+import {
+  encodeKnown,
+  encodeReceived,
+  encodeSession,
+  encodeWill,
+  isTombstone,
+} from './session-record-codec.ts'
 import { SessionLoader, type LoadedSession } from './session-loader.ts'
 import { RowsByClient, SessionRows } from './session-rows.ts'
 import { StoreWatermarkArchive } from './store-watermark-archive.ts'
@@ -40,8 +47,8 @@ import { StoreWatermarkArchive } from './store-watermark-archive.ts'
 /**
  * The session journal in the local store, with one row per session, message and so on (session-keys.ts).
  *
- * It indexes each session's keys in memory (session-rows.ts), so `deleteSession` is one atomic batch without reads and
- * `load` has no leftovers to clean up. That costs memory for each subscription (see `shareFilters`) and very little per queued message.
+ * It indexes each session's keys in memory (session-rows.ts), so deleting a session needs no reads. That costs memory for each subscription
+ * (see `shareFilters`) and for each gap in a queue's positions.
  * Invariant: the index equals the store's keys once every appended batch is applied, provided that `load` finished
  * before the first change.
  *
@@ -52,11 +59,12 @@ export class StoreSessionJournal implements SessionJournal {
   readonly payloads: StoreSharedPayloads
   readonly #writer: JournalWriter
   readonly #queues: QueueRows
+  readonly #deleted: DeletedQueues
   readonly #rows: RowsByClient
   readonly #staged = new Map<ClientId, SessionRows>()
   readonly #orphanSets = new Map<OrphanSetId, SessionRows>()
-  /** By client id, the key slots (see `Slot`) that hold orphaned shared-subscription messages. */
-  readonly #orphanSlots = new Map<ClientId, Set<Slot>>()
+  /** By client id, the key slots (see `Slot`) that hold orphaned shared-subscription messages or a tombstone. */
+  readonly #endedSlots = new Map<ClientId, Set<Slot>>()
   #lastOrphanSet: OrphanSetId = 0
 
   /** `secret`: 32 random bits, so that clients cannot choose ids whose hashes collide. */
@@ -66,6 +74,7 @@ export class StoreSessionJournal implements SessionJournal {
     this.watermarks = new StoreWatermarkArchive(writer)
     this.payloads = new StoreSharedPayloads(writer, this.#rows)
     this.#queues = new QueueRows(writer, this.payloads)
+    this.#deleted = new DeletedQueues(writer, this.payloads, rows => this.#releaseSlot(rows))
   }
 
   get appended(): number {
@@ -102,19 +111,25 @@ export class StoreSessionJournal implements SessionJournal {
     const rows = this.#rows.get(clientId)
     if (rows === undefined) return this.appended
     this.#rows.delete(clientId)
-    const sequence = this.#writeEnd(clientId, rows.deletes())
-    this.payloads.releaseAll(rows)
-    return sequence
+    return this.#writeEnd(clientId, () => this.#deleteRows(rows))
   }
 
-  /** Writes a batch that ends or replaces the client's active session, and deletes that session's archived watermarks with it. */
-  #writeEnd(clientId: ClientId, batch: readonly StoreOperation[]): number {
-    let sequence = 0
+  deleteLeftovers(): void {
+    this.payloads.deleteUnused()
+    this.#deleted.resume()
+  }
+
+  /** Writes the batch that ends or replaces the client's active session, and deletes that session's archived watermarks with it. */
+  #writeEnd(clientId: ClientId, change: () => void): number {
     this.#writer.atomically(() => {
-      sequence = this.#writer.write(batch)
+      change()
       this.watermarks.delete(clientId)
     })
-    return sequence
+    return this.appended
+  }
+
+  #deleteRows(rows: SessionRows): void {
+    if (this.#deleted.delete(rows)) this.#holdSlot(rows)
   }
 
   shareFilters(clientId: ClientId, source: FilterSource): void {
@@ -151,7 +166,7 @@ export class StoreSessionJournal implements SessionJournal {
     const key = sessionKey(rows.prefix)
     const put = { type: 'put', key, value: encodeSession(key, record, { isOver: true }) } as const
     this.#rows.delete(clientId)
-    this.#writeEnd(clientId, [put, ...others])
+    this.#writeEnd(clientId, () => this.#writer.write([put, ...others]))
     const left = new SessionRows(clientId, rows.slot)
     left.positions = kept
     this.payloads.releaseAll(rows, left)
@@ -170,7 +185,7 @@ export class StoreSessionJournal implements SessionJournal {
   dequeueOrphans(id: OrphanSetId, positions: readonly number[]): number {
     const rows = this.#orphanSets.get(id)
     if (rows?.positions === undefined) throw new Error(`no orphan set ${id} is in the journal`)
-    const { clientId, slot, prefix } = rows
+    const { prefix } = rows
     const batch: StoreOperation[] = []
     for (const position of positions) {
       rows.positions.delete(position)
@@ -179,8 +194,7 @@ export class StoreSessionJournal implements SessionJournal {
     if (rows.positions.size === 0) {
       batch.push({ type: 'del', key: sessionKey(prefix) })
       this.#orphanSets.delete(id)
-      const slots = this.#orphanSlots.get(clientId)
-      if (slots?.delete(slot) === true && slots.size === 0) this.#orphanSlots.delete(clientId)
+      this.#releaseSlot(rows)
     }
     const sequence = this.#writer.write(batch)
     for (const position of positions) this.payloads.release(rows, position)
@@ -188,12 +202,20 @@ export class StoreSessionJournal implements SessionJournal {
   }
 
   #addOrphanSet(rows: SessionRows): OrphanSetId {
-    const { clientId } = rows
     const id = ++this.#lastOrphanSet
     rows.positions ??= new PositionSet()
     this.#orphanSets.set(id, rows)
-    this.#orphanSlots.set(clientId, (this.#orphanSlots.get(clientId) ?? new Set()).add(rows.slot))
+    this.#holdSlot(rows)
     return id
+  }
+
+  #holdSlot({ clientId, slot }: SessionRows): void {
+    this.#endedSlots.getOrInsertComputed(clientId, () => new Set()).add(slot)
+  }
+
+  #releaseSlot({ clientId, slot }: SessionRows): void {
+    const slots = this.#endedSlots.get(clientId)
+    if (slots?.delete(slot) === true && slots.size === 0) this.#endedSlots.delete(clientId)
   }
 
   putSubscription(clientId: ClientId, subscription: SubscriptionRecord): number {
@@ -296,15 +318,12 @@ export class StoreSessionJournal implements SessionJournal {
 
   beginStaged(record: SessionRecord, origin: StagedOrigin): number {
     const { clientId } = record
-    const before = this.#staged.get(clientId)
-    this.#staged.delete(clientId)
-    const rows = new SessionRows(clientId, this.#freeSlot(clientId))
-    const key = sessionKey(rows.prefix)
-    this.#staged.set(clientId, rows)
-    const put = { type: 'put', key, value: encodeSession(key, record, { staged: origin }) } as const
-    const sequence = this.#writer.write(before === undefined ? [put] : [...before.deletes(), put])
-    if (before !== undefined) this.payloads.releaseAll(before)
-    return sequence
+    this.#writer.atomically(() => {
+      this.discardStaged(clientId)
+      this.#staged.set(clientId, new SessionRows(clientId, this.#freeSlot(clientId)))
+      this.updateStaged(record, origin)
+    })
+    return this.appended
   }
 
   updateStaged(record: SessionRecord, origin: StagedOrigin): number {
@@ -349,9 +368,8 @@ export class StoreSessionJournal implements SessionJournal {
     const rows = this.#staged.get(clientId)
     if (rows === undefined) return this.appended
     this.#staged.delete(clientId)
-    const sequence = this.#writer.write(rows.deletes())
-    this.payloads.releaseAll(rows)
-    return sequence
+    this.#writer.atomically(() => this.#deleteRows(rows))
+    return this.appended
   }
 
   restageOnActiveQueue(clientId: ClientId): void {
@@ -373,16 +391,17 @@ export class StoreSessionJournal implements SessionJournal {
     this.#staged.delete(clientId)
     this.#rows.set(clientId, staged)
     const key = sessionKey(staged.prefix)
-    const put = { type: 'put', key, value: encodeSession(key, record) } as const
-    const sequence = this.#writeEnd(clientId, replaced === undefined ? [put] : [...replaced.deletes(), put])
-    if (replaced !== undefined) this.payloads.releaseAll(replaced)
-    return sequence
+    return this.#writeEnd(clientId, () => {
+      if (replaced !== undefined) this.#deleteRows(replaced)
+      this.#writer.put(key, encodeSession(key, record))
+    })
   }
 
   async load(take: (stored: StoredSession) => void, queuedMax = Infinity, keepsLists = false): Promise<void> {
     await this.payloads.load()
     const loader = new SessionLoader(
-      loaded => take(this.#register(loaded)),
+      loaded =>
+        isTombstone(loaded.stored) ? this.#registerTombstone(loaded.rows) : take(this.#register(loaded)),
       (rows, row, isNeeded) => this.payloads.restore(rows, row, isNeeded),
       queuedMax,
       keepsLists,
@@ -390,6 +409,11 @@ export class StoreSessionJournal implements SessionJournal {
     for await (const page of pagesOf(this.#writer.reader, SESSIONS_PREFIX)) loader.take(page)
     loader.finish()
     await this.watermarks.load()
+  }
+
+  #registerTombstone(rows: SessionRows): void {
+    this.#holdSlot(rows)
+    this.#deleted.restore(rows)
   }
 
   #register({ stored, rows, isOver }: LoadedSession): StoredSession {
@@ -416,13 +440,13 @@ export class StoreSessionJournal implements SessionJournal {
     return this.#rows.get(clientId) ?? new SessionRows(clientId, this.#freeSlot(clientId))
   }
 
-  /** Returns the client's first slot that holds no active session, staged session or orphaned messages. */
+  /** Returns the client's first slot that holds no active session, staged session, orphaned messages or tombstone. */
   #freeSlot(clientId: ClientId): Slot {
-    const orphans = this.#orphanSlots.get(clientId)
+    const ended = this.#endedSlots.get(clientId)
     const session = this.#rows.get(clientId)?.slot
     const staged = this.#staged.get(clientId)?.slot
     let slot: Slot = ''
-    while (slot === session || slot === staged || orphans?.has(slot) === true) slot += '~'
+    while (slot === session || slot === staged || ended?.has(slot) === true) slot += '~'
     return slot
   }
 

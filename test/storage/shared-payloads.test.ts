@@ -55,7 +55,7 @@ async function load(store: MemoryStore, queuedMax?: number) {
   const journal = sessionJournal(store)
   const sessions: StoredSession[] = []
   await journal.load(stored => sessions.push(stored), queuedMax)
-  journal.payloads.deleteUnused()
+  journal.deleteLeftovers()
   return { journal, sessions }
 }
 

@@ -274,8 +274,10 @@ export interface SessionJournal {
   putSession(record: SessionRecord): number
   /** Like `putSession` when only `disconnectedAtMs` has changed. The write may wait for the next one, and `appended` need not cover it. */
   putDisconnectTime(record: SessionRecord): void
-  /** Removes the session and all its rows. Unknown client ids are ignored. */
+  /** Removes the session. The rows of a long queue are deleted in the background, and no read finds them. Unknown client ids are ignored. */
   deleteSession(clientId: ClientId): number
+  /** Deletes what the last process left: payloads that no message refers to, and the queues of deleted sessions. Call once, after `load`. */
+  deleteLeftovers(): void
   /**
    * Saves memory: the journal drops its own list of the session's subscription rows and reads it from `source` when needed. `source` must
    * not change until `unshareFilters` was called with it. Writes nothing.

@@ -8,8 +8,6 @@ import type { Publication } from '../../publication.ts'
 export interface SharedPayloads {
   /** Number of shared payloads in the store. */
   readonly count: number
-  /** Deletes the payloads that no message refers to. Call once, after the journal has loaded. */
-  deleteUnused(): void
   /** Returns the message with the buffer that other sessions already use for an equal payload, if any. */
   intern<Message extends { readonly publication: Publication }>(message: Message): Message
   /** Finds the messages of the payloads whose messages have all expired by `nowMs`, one session per step. Changes may be made between steps. */
