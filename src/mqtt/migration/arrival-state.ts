@@ -96,12 +96,16 @@ export class SessionArrival {
     this.noteQueued(message)
   }
 
-  /** Remembers the ids that `earlier` has for the disk-only messages of `queue`. */
-  inherit(earlier: SessionArrival, queue: DeliveryQueue): void {
+  /** Remembers the ids that `earlier` has for the disk-only messages of `queue`. Returns the positions of those that are duplicates. */
+  inherit(earlier: SessionArrival, queue: DeliveryQueue): number[] {
+    const duplicates: number[] = []
     for (const { id } of earlier.known()) {
       const position = earlier.storedPositionOf(id, queue)
-      if (position !== undefined) this.addQueued({ position, publication: { id } })
+      if (position === undefined) continue
+      if (this.isRepeated(id)) duplicates.push(position)
+      else this.#setPosition(id, position)
     }
+    return duplicates
   }
 
   /** Call whenever a message gets a queue position. */

@@ -18,6 +18,7 @@ import type { ArrivingSessions } from '../../../core/ports/session-ownership.ts'
 import type { ConnectionServices } from '../connection/connection-services.ts'
 import { makeSession } from '../queue-port.ts'
 import type { Session } from '../session/session.ts'
+import type { SessionArrival } from './arrival-state.ts'
 import { IngressGaps } from './ingress-gaps.ts'
 import { isShort } from './merge-limits.ts'
 import { OwnTail } from './own-tail.ts'
@@ -208,8 +209,6 @@ export class SessionArrivals implements ArrivingSessions {
     closeFinishedTails(session.queue, marks)
     const arrival = waits.remember(session)
     for (const { id } of known) arrival.addDelivered(id)
-    if (kept !== undefined && replaced?.arrival !== undefined)
-      arrival.inherit(replaced.arrival, session.queue)
     journal.atomically(() => {
       // The replaced session's queue is not merged into the arriving one, so its shared-subscription messages are redistributed.
       if (own === undefined && replaced !== undefined) orphans.add(replaced, replaced.orphanedMessages())
@@ -220,7 +219,7 @@ export class SessionArrivals implements ArrivingSessions {
       }
       // The new session must not write before this call: the journal would store that write with the replaced session's rows.
       journal.activateStaged(session.record())
-      if (ownTail !== undefined) this.#mergeOwnTail(session, ownTail)
+      if (ownTail !== undefined) this.#mergeOwnTail(session, arrival, ownTail)
     })
     waits.hold(session, arrival)
     replaced?.withdraw() // only after the new session has its routes, so that filters common to both stay routed
@@ -237,8 +236,10 @@ export class SessionArrivals implements ArrivingSessions {
     return session
   }
 
-  #mergeOwnTail(session: Session, { leaving, mark }: OwnTail): void {
+  #mergeOwnTail(session: Session, arrival: SessionArrival, { leaving, mark }: OwnTail): void {
     session.history.ignoreTailWatermarks()
+    if (leaving.arrival !== undefined)
+      for (const position of arrival.inherit(leaving.arrival, session.queue)) session.removeWaiting(position)
     const merger = new TailMerger(session, mark, this.#services)
     for (const message of leaving.queue.waitingFrom(mark.position)) {
       const { publication } = message

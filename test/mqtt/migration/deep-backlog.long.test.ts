@@ -257,6 +257,24 @@ describe('A migrating session with a backlog that is too long for memory', funct
     await assertCompleteOn('b')
   })
 
+  it('gets no duplicate from the part that stays in place, if an earlier owner’s tail has delivered it', async () => {
+    await start(['a', 'b', 'c', 'down'])
+    const stopped = node('down')
+    await cluster.kill(stopped) // keeps the routes of `a` in use
+    const resume = pauseTail('a', 'b', 0)
+    await connect('b')
+    await advance(200)
+    await publish(COUNT / 2)
+    const { firstWaiting } = node('b').broker.sessions.held.get('x')!.queue
+    pauseTail('b', 'c', firstWaiting + 1)
+    await connect('c', true)
+    await advanceUntil(() => queuedOn('a') === 0 && queuedOn('c') < COUNT / 8)
+    await connect('b', true)
+    resume()
+    await cluster.boot('down', stopped.disk, OPTIONS)
+    await assertCompleteOn('b')
+  })
+
   it('returns only once the backlog is short, if newer messages have overtaken it', async () => {
     await publish(4 * COUNT)
     const resume = pauseTail('a', 'b', 0)
