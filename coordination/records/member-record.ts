@@ -51,6 +51,8 @@ const optionalShape = {
   promotedReplica: isNodeIdValue,
   protocolLevel: isNumber,
   routedResizeNumber: isNumber,
+  retainedMessagesDefault: isInteger,
+  retainedBytesDefault: isInteger,
   retainedRole: oneOf('leaving', 'reader', 'loading'),
 }
 

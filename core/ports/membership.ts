@@ -100,6 +100,10 @@ export interface MemberDescription {
   readonly protocolLevel?: number
   /** The latest queue resize (`QueueDeclaration.resizeNumber`) whose new partitions the member is ready to route to; absent for release 0.1.0. */
   readonly routedResizeNumber?: number
+  /** The default of `retained.messagesMax` on the member's machine; absent if the key is set, and for releases up to 0.7.0. */
+  readonly retainedMessagesDefault?: number | undefined
+  /** The same for `retained.bytesMax`. */
+  readonly retainedBytesDefault?: number | undefined
   /** Absent if the member uses its own retained index. */
   readonly retainedRole?: RetainedRole | undefined
 }

@@ -55,3 +55,9 @@ export class UsageTally implements LimitUsage {
     this.tenantBytes.add(tenant, bytes)
   }
 }
+
+/** The values of `retained.messagesMax` and `retained.bytesMax`. */
+export interface RetainedMaxima {
+  readonly messagesMax: number
+  readonly bytesMax: number
+}

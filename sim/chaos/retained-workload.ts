@@ -60,7 +60,7 @@ export class RetainedWorkload {
     })
   }
 
-  /** At the limit a node acknowledges a new topic without retaining it, so none is created once large payloads can reach the limit. */
+  /** At the limit a node refuses a new topic, so none is created once large payloads can reach the limit. */
   #change(): Parameters<SimClient['publish']>[2] {
     const lot = this.#random.fraction()
     const isLimited = this.#world.retained.retainedBytesMax !== undefined

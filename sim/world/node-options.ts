@@ -19,7 +19,11 @@ export type RetainedSettings = Partial<
     BrokerOptions['mqtt'],
     'retainedTombstoneTtlMs' | 'retainedTombstoneBytesMax' | 'retainedBytesMax' | 'retainedMessagesMax'
   >
-> & { isIndexShared?: boolean }
+> & {
+  isIndexShared?: boolean
+  /** The default of `retained.messagesMax` on the machines of some members. It replaces `retainedMessagesMax`. */
+  messagesDefaults?: Readonly<Record<NodeId, number>>
+}
 
 export type AutoSubscribe = NonNullable<BrokerOptions['mqtt']['autoSubscribe']>
 
@@ -64,6 +68,7 @@ export function nodeOptions(
     onOwnerLost = 'wait',
   }: NodeSettings,
 ): BrokerOptions {
+  const retainedMessagesDefault = retained.messagesDefaults?.[nodeId]
   return {
     nodeId,
     cluster: 'sim',
@@ -91,6 +96,7 @@ export function nodeOptions(
       digestIntervalMs: 5000,
       inlineBytesMax: 1024,
       sharedIndexMessagesMin: retained.isIndexShared === false ? undefined : 0,
+      defaults: { retainedMessagesDefault },
     },
     forwarding: {
       acceptTimeoutMs: 1000,
@@ -126,6 +132,7 @@ export function nodeOptions(
       retainedBytesMax: 268_435_456,
       retainedTombstoneTtlMs: 86_400_000,
       ...retained,
+      ...(retainedMessagesDefault !== undefined && { retainedMessagesMax: retainedMessagesDefault }),
       subackBarrier: 'settled',
       barrierTimeoutMs: 2000,
       sysIntervalMs: 0,

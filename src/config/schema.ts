@@ -339,14 +339,14 @@ export const configSchema = z.strictObject({
   }),
   retained: section({
     messagesMax: integer(0, 100_000_000)
-      .default(1_000_000)
+      .optional()
       .describe(
-        'maximum retained messages; beyond it, messages on new topics are delivered but not retained, which is counted and logged',
+        'maximum retained messages; beyond it, a retained message on a new topic is refused, or at QoS 0 only delivered. Default: one per KiB of a worker’s memory on the smallest node, and at least 1,000,000 if that fits',
       ),
     bytesMax: integer(0, 2 ** 40)
-      .default(1_073_741_824)
+      .optional()
       .describe(
-        'maximum bytes of retained messages that one worker stores; beyond it, messages on new topics are delivered but not retained, and a topic keeps its message instead of a larger one of more than 128 bytes (MQTT 5 publishers get 0x97 Quota exceeded)',
+        'maximum bytes of retained messages that one worker stores; beyond it, a retained message on a new topic, or one that grows beyond 128 bytes, is refused, or at QoS 0 only delivered. Default: an eighth of a worker’s part of the smallest node’s disk, and at least 1 GiB if that fits',
       ),
     inlineBytesMax: integer(0, limits.packetBytesMax)
       .default(1024)

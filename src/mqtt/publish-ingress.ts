@@ -232,6 +232,8 @@ export class PublishIngress {
     slot: AcknowledgementSlot | undefined,
   ): Refusal | undefined {
     if (slot !== undefined && copies.some(copy => this.#space.refuses(origin, copy))) return refusals.noSpace
+    if (copies.some(copy => this.#isRetainRefused(origin.source, copy, slot !== undefined)))
+      return refusals.retainedFull
     const isEnvelope = message !== undefined && isEnvelopeTopic(message.topic)
     if (isEnvelope && slot !== undefined && origin.source.queueRefusal !== 'never')
       this.#delayed?.allowRefusal(origin, original.topic, slot)
@@ -269,15 +271,29 @@ export class PublishIngress {
   }
 
   /** Returns the message to route. A write that is too old to be retained loses its RETAIN flag, but has a stamp (PROTOCOL 10.13). */
-  #retain({ late }: PublishOrigin, message: Publication, slot: AcknowledgementSlot | undefined): Publication {
+  #retain(
+    { source, late }: PublishOrigin,
+    message: Publication,
+    slot: AcknowledgementSlot | undefined,
+  ): Publication {
     const { options, retained, journal, ownership } = this.#services
     if (!message.retain || !options.retainAvailable) return message
     // The client may have written again on another node while this one was paused (PROTOCOL 3.2).
     if (slot === undefined && !ownership.mayAcknowledge()) late ??= this.checkForPause()
     const backdated = late && stampTimeOf(retained, message, late)
-    retained.publish(message, slot !== undefined && message.qos > 0, backdated?.time) // [MQTT-3.1.2-15]
+    const isAcknowledged = slot !== undefined && message.qos > 0
+    const isAdmitted =
+      source.retainRefusal === 'never' ? this.#fitsReserve(message, isAcknowledged) : isAcknowledged
+    retained.publish(message, isAdmitted, backdated?.time) // [MQTT-3.1.2-15]
     slot?.requireCommitted(journal.appended)
     return backdated?.isTooOld === true ? { ...message, retain: false } : message
+  }
+
+  /** True if a message that cannot be refused is retained. At QoS 1 and 2, a shortage of memory or disk does not prevent that. */
+  #fitsReserve({ topic, payload, properties }: Publication, isAcknowledged: boolean): boolean {
+    const { limits } = this.#services.retained
+    if (!isAcknowledged && limits.exceedsCapacity(topic, payload.length)) return false
+    return limits.isWithinLimits(topic, payload.length, properties?.length ?? 0, true)
   }
 
   #publishFinal(
@@ -310,7 +326,8 @@ export class PublishIngress {
     const { retained, journal } = this.#services
     const { topic, payload, properties } = message
     const entry: RetainedEntry = { ...message, stamp }
-    const hasRoom = retained.limits.hasRoomFor(topic, payload.length, properties?.length ?? 0, true)
+    const hasRoom =
+      message.qos > 0 || retained.limits.isWithinLimits(topic, payload.length, properties?.length ?? 0)
     if (!hasRoom) retained.limits.report(topic)
     const shared = retained.sharing?.view?.lookUp(topic)
     const difference = shared === undefined ? 1 : compareStamps(stamp, shared.stamp)
@@ -350,17 +367,15 @@ export class PublishIngress {
 
   /**
    * A write that this node has stored before has lost its stamp. One just below the stored write's lets that follow it, if the two differ
-   * (PROTOCOL 10.13). Without a stored write, the topic's tombstone is gone, or a limit kept the write from being stored and stamped.
+   * (PROTOCOL 10.13). Without a stored write, the topic's tombstone is gone.
    */
   #asOutdated(message: Publication): Publication {
     const { retained, options } = this.#services
-    const { topic, retain, payload, properties } = message
+    const { topic, retain } = message
     if (!retain || !options.retainAvailable) return message
     const { sharing } = retained
     const stored = retained.entryOf(topic) ?? sharing?.recentOf(topic) ?? sharing?.view?.lookUp(topic)
     const isKnown = stored !== undefined && stored.stamp.time !== NO_VERSION.stamp.time
-    if (!isKnown && !retained.limits.hasRoomFor(topic, payload.length, properties?.length ?? 0, true))
-      return message
     return { ...message, stamp: isKnown ? { ...stored.stamp, time: stored.stamp.time - 1 } : OLDEST_STAMP }
   }
 
@@ -381,8 +396,7 @@ export class PublishIngress {
   ): Refusal | 'handled' | undefined {
     const { source } = origin
     const { queues } = this.#services
-    if (message.retain && this.#isRetainRefused(source, message, slot !== undefined))
-      return refusals.retainedFull
+    if (this.#isRetainRefused(source, message, slot !== undefined)) return refusals.retainedFull
     if (queues === undefined || !isQueueFilter(message.topic)) return undefined
     const mayRefuse =
       source.queueRefusal === 'always' || (source.queueRefusal === 'unretained' && !message.retain)
@@ -397,15 +411,16 @@ export class PublishIngress {
     }
   }
 
-  #isRetainRefused({ retainRefusal }: PublishSource, message: Publication, isAcknowledged: boolean): boolean {
+  #isRetainRefused({ retainRefusal }: PublishSource, message: Publication, hasSlot: boolean): boolean {
+    if (!message.retain || retainRefusal === 'never' || !this.#services.options.retainAvailable) return false
     const { limits } = this.#services.retained
-    const { topic, payload, properties } = message
+    const { topic, qos, payload, properties } = message
     const propertyBytes = properties?.length ?? 0
     if (retainRefusal === 'always') return !limits.hasRoomFor(topic, payload.length, propertyBytes)
-    if (retainRefusal === 'never' || !isAcknowledged) return false
+    if (!hasSlot) return false
     if (limits.exceedsCapacity(topic, payload.length)) return true
-    if (retainRefusal === 'capacity' || !limits.blocksUpdate(topic, payload.length, propertyBytes))
-      return false
+    // A link acknowledges its QoS 0 messages too, and would retry a refused one ahead of all others.
+    if (qos === 0 || limits.isWithinLimits(topic, payload.length, propertyBytes)) return false
     limits.report(topic)
     return true
   }

@@ -14,11 +14,10 @@ export interface PublishSource {
    */
   readonly message: 'new' | 'stored' | 'internal'
   /**
-   * When a message that cannot be retained is refused, instead of only being routed. `capacity`: if the node is short of memory or disk.
-   * `update`: also if a configured limit would leave the topic with an older message, or at a tenant's quota.
-   * Only `always` covers unacknowledged messages.
+   * When a message that cannot be retained is refused, instead of only being routed. `acknowledged`: at QoS 1 and 2. `never`: no publisher
+   * could retry it, so it may exceed the limits a little.
    */
-  readonly retainRefusal: 'never' | 'capacity' | 'update' | 'always'
+  readonly retainRefusal: 'never' | 'acknowledged' | 'always'
   /** When a full or unknown queue may refuse a message. Otherwise a full queue drops its oldest one. */
   readonly queueRefusal: 'never' | 'unretained' | 'always'
   /** True if no publisher could retry a message, so it is stored even while the node is low on disk or memory. */
@@ -27,25 +26,22 @@ export interface PublishSource {
   readonly skipsPipeline?: true
 }
 
-/**
- * Wills cannot be refused, and an MQTT 3 client only by disconnecting it. Such clients, links and bridges retry, so refusing them at a
- * configured limit would block all their messages until an operator raises it.
- */
+/** Wills cannot be refused, and an MQTT 3 client only by disconnecting it. */
 export const sources = {
-  client: { kind: 'client', message: 'new', retainRefusal: 'update', queueRefusal: 'unretained' },
-  mqtt3Client: { kind: 'client', message: 'new', retainRefusal: 'capacity', queueRefusal: 'never' },
+  client: { kind: 'client', message: 'new', retainRefusal: 'acknowledged', queueRefusal: 'unretained' },
+  mqtt3Client: { kind: 'client', message: 'new', retainRefusal: 'acknowledged', queueRefusal: 'never' },
   link: {
     kind: 'link',
     skipsPipeline: true,
     message: 'new',
-    retainRefusal: 'capacity',
+    retainRefusal: 'acknowledged',
     queueRefusal: 'unretained',
   },
-  bridge: { kind: 'bridge', message: 'new', retainRefusal: 'capacity', queueRefusal: 'unretained' },
-  kafka: { kind: 'kafka', message: 'new', retainRefusal: 'capacity', queueRefusal: 'unretained' },
-  embedded: { kind: 'embedded', message: 'new', retainRefusal: 'capacity', queueRefusal: 'unretained' },
+  bridge: { kind: 'bridge', message: 'new', retainRefusal: 'acknowledged', queueRefusal: 'unretained' },
+  kafka: { kind: 'kafka', message: 'new', retainRefusal: 'acknowledged', queueRefusal: 'unretained' },
+  embedded: { kind: 'embedded', message: 'new', retainRefusal: 'acknowledged', queueRefusal: 'unretained' },
   /** The `publish` that the hooks are given. Its messages pass the rules, but not `onPublish`. */
-  hook: { kind: 'embedded', message: 'new', retainRefusal: 'capacity', queueRefusal: 'unretained' },
+  hook: { kind: 'embedded', message: 'new', retainRefusal: 'acknowledged', queueRefusal: 'unretained' },
   admin: { kind: 'admin', message: 'new', retainRefusal: 'always', queueRefusal: 'always' },
   /** An operator deletes a retained message by the topic under which it is stored. */
   adminDeletion: {
@@ -61,7 +57,7 @@ export const sources = {
     kind: 'queue',
     skipsPipeline: true,
     message: 'stored',
-    retainRefusal: 'never',
+    retainRefusal: 'acknowledged',
     queueRefusal: 'always',
   },
   /** A delayed message that is due. It passed the ACL, the hook and the rules when it arrived. */
@@ -69,7 +65,7 @@ export const sources = {
     kind: 'queue',
     skipsPipeline: true,
     message: 'stored',
-    retainRefusal: 'never',
+    retainRefusal: 'acknowledged',
     queueRefusal: 'never',
   },
   /** A move between queues: a dead letter, a redrive, or a message of a replaced partition. */

@@ -21,6 +21,7 @@ import type { MemberRequests } from '../../core/ports/member-requests.ts'
 import type { NodeEvents } from '../../core/ports/operator/node-events.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type { OutboxJournal } from '../../core/ports/storage/outbox-journal.ts'
+import type { MemberDescription } from '../../core/ports/membership.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { QueueOptions } from '../../core/ports/queues.ts'
 import type { RetainedJournal } from '../../core/ports/retained.ts'
@@ -137,6 +138,8 @@ export interface BrokerOptions {
     readonly digestIntervalMs: number
     readonly inlineBytesMax: number
     readonly sharedIndexMessagesMin: number | undefined
+    /** The limits in `mqtt` that are derived from the machine. Each follows the smallest member. */
+    readonly defaults?: Pick<MemberDescription, 'retainedMessagesDefault' | 'retainedBytesDefault'>
   }
   readonly mqtt: MqttOptions
 }

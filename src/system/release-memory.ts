@@ -1,6 +1,9 @@
 /** Returns free memory to the operating system. V8 and glibc would keep it, and the container's limit would count it as used. */
-import { setFlagsFromString } from 'node:v8'
+import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
+
+/** If a collection empties this much of the heap, a slower one follows, because V8 keeps the empty pages. */
+const EMPTIED_BYTES_MIN = 16 * 1024 * 1024
 
 let collect: NodeJS.GCFunction | undefined
 let trim: (() => void) | undefined
@@ -8,8 +11,10 @@ let trim: (() => void) | undefined
 export function releaseMemory(): void {
   collect ??= globalThis.gc ?? newCollector()
   trim ??= loadMallocTrim()
-  // After an ordinary collection, V8 keeps the empty pages.
-  collect({ type: 'major', flavor: 'last-resort' })
+  const usedBytes = getHeapStatistics().used_heap_size
+  collect()
+  if (usedBytes - getHeapStatistics().used_heap_size >= EMPTIED_BYTES_MIN)
+    collect({ type: 'major', flavor: 'last-resort' })
   // A helper thread frees the buffers, and the next collection waits for it.
   collect({ type: 'minor' })
   trim()

@@ -118,9 +118,9 @@ describe('a retained update at retained.bytesMax', () => {
     })
   }
 
-  it('is delivered, counted and logged if the client cannot be refused, and the topic keeps its message', async () => {
+  it('is delivered, counted and logged at QoS 0, and the topic keeps its message', async () => {
     await harness.subscribe(writer, 'a', 0)
-    await publish(await harness.connect('old', {}, 4), 'a', larger)
+    await publish(await harness.connect('old', {}, 4), 'a', larger, { qos: 0 })
     assert.deepEqual(
       writer.of('publish').map(({ payload }) => String(payload)),
       ['first', larger],

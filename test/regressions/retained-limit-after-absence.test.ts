@@ -106,7 +106,7 @@ for (const retained of [{ retainedBytesMax: 1 }, { retainedMessagesMax: 1 }])
         await resultOf(world, node().coordinator.knownNodes.retire('node-1'))
         await retain('late', 'node-0', 'new')
         assert.equal(node().mqtt.retained.get('new'), undefined)
-        assert.notEqual(world.history.publishes.at(-1)?.acknowledgedMs, undefined)
+        assert.equal(world.history.publishes.at(-1)?.isRefused, true)
       })
 
       it('exceeds the limit by a bounded number of topics, and then refuses a possible update', async () => {

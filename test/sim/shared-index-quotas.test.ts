@@ -134,15 +134,15 @@ describe('the limits of a shared retained index', () => {
   })
 
   describe('while C0, but not A0, is at retained.bytesMax', () => {
-    /** Stores large payloads of which A0 is not a holder, so that it has space although C0 is full. */
+    /** Stores large payloads of which A0 is not a holder, so that it has space although C0 has used even the reserve for statuses. */
     async function fill(): Promise<void> {
       stage = await SharingStage.start({ retained: { retainedBytesMax: 30_000 } })
       const { placement } = stage.broker(A0).retainedReplication
       const topics = numbered('large', 100).filter(
         topic => !placement.holdersOf(topic).includes(stage.node(A0).nodeId),
       )
-      for (const topic of topics.slice(0, 6)) await stage.publish(A0, topic, 'x'.repeat(5000))
-      await stage.until(() => stage.broker(A0).mqtt.retained.limits.absentBytes === 30_000, 30_000, 100)
+      for (const topic of topics.slice(0, 6)) await stage.publish(A0, topic, 'x'.repeat(5500))
+      await stage.until(() => stage.broker(A0).mqtt.retained.limits.absentBytes === 33_000, 30_000, 100)
       await stage.pass(2100)
       assert.equal(stage.broker(C0).mqtt.retained.limits.hasRoomFor('another', 1, 0), false)
     }
@@ -172,7 +172,7 @@ describe('the limits of a shared retained index', () => {
 
     it('are reported to a reader', async () => {
       await fill()
-      assert.equal(stage.broker(A1).mqtt.retained.sharing?.view?.absentBytes, 30_000)
+      assert.equal(stage.broker(A1).mqtt.retained.sharing?.view?.absentBytes, 33_000)
     })
   })
 
@@ -182,7 +182,7 @@ describe('the limits of a shared retained index', () => {
     stage.crash(B1)
     await stage.restart(C0, C1)
     await stage.pass(20_000)
-    for (const topic of numbered('t', 24)) await stage.publish(A0, topic, 'x'.repeat(5000))
+    for (const topic of numbered('t', 24)) await stage.publish(A0, topic, 'x'.repeat(5500))
     await stage.restart(B1)
     await stage.untilRole('reader')
   })
@@ -190,7 +190,7 @@ describe('the limits of a shared retained index', () => {
   it('keep sharing from beginning if the large payloads would not fit on the first workers', async () => {
     stage = await new SharingStage({ retained: { retainedBytesMax: 100_000 } }).boot(4)
     for (const topic of numbered('t', 24)) {
-      await stage.publish(A0, topic, 'x'.repeat(5000))
+      await stage.publish(A0, topic, 'x'.repeat(5500))
       await stage.pass(300)
     }
     await stage.restart(C0, C1)

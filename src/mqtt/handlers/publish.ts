@@ -293,15 +293,15 @@ function route(connection: Connection, publication: Publication, slot: Acknowled
       : link.publish(publication, slot)
   if (refusal === undefined) return
   slot.fail(refusal.reasonCode)
-  if (lacksSpace(refusal) && connection.version < 5) disconnectUnacknowledged(connection, slot)
+  if (lacksSpace(refusal) && connection.version < 5) disconnectUnacknowledged(connection, slot, refusal)
 }
 
 /**
  * Refuses a message in MQTT 3, which has no negative acknowledgement. The earlier messages are acknowledged first; otherwise the client
  * would resend them, and subscribers would get duplicates, with every attempt.
  */
-function disconnectUnacknowledged(connection: Connection, slot: AcknowledgementSlot): void {
-  const { reasonCode, detail } = refusals.noSpace
+function disconnectUnacknowledged(connection: Connection, slot: AcknowledgementSlot, refusal: Refusal): void {
+  const { reasonCode, detail } = refusal
   slot.bytes = NO_RESPONSE
   slot.afterwards = () => connection.services.clock.defer(() => connection.disconnect(reasonCode, detail))
   // This hold is never released, so that no later message overtakes the refused one.

@@ -7,6 +7,7 @@ import {
   messageBytesOf,
   versionOf,
   type LimitUsage,
+  type RetainedMaxima,
   type StoredVersion,
 } from '../../../core/retained/limit-usage.ts'
 import { isTombstone } from '../../../core/retained/retained-entry.ts'
@@ -22,6 +23,11 @@ export type LimitServices = Pick<MqttServices, 'clock' | 'room' | 'stats' | 'opt
 const GROWTH_BYTES = 4096
 /** At a byte limit, a message may still grow to this size, so that a device's "offline" can replace its shorter "online". */
 const STATUS_BYTES_MAX = 128
+/**
+ * Wills may exceed both limits by this factor, because they cannot be refused. A status may exceed `retained.bytesMax` by it, because
+ * refusing an MQTT 3 device disconnects it with every attempt.
+ */
+const RESERVE_FACTOR = 1.1
 /**
  * A worker without an index looks topics up from this many messages before a limit. Until then it counts updates as new topics, and the
  * margin keeps that error from causing a refusal.
@@ -41,6 +47,8 @@ export class RetainedLimits implements LimitUsage {
   readonly tenantBytes = new TenantCounter()
   /** How many unknown topics may exceed a limit. Above 0 while other nodes may have topics that this one has never received. */
   overshootMax: () => number = () => 0
+  /** Lowers this node's own limits. */
+  clusterMaxima: RetainedMaxima = { messagesMax: Infinity, bytesMax: Infinity }
   readonly #index: RetainedIndex
   readonly #services: LimitServices
   readonly #sharing: () => RetainedSharing | undefined
@@ -58,7 +66,7 @@ export class RetainedLimits implements LimitUsage {
     this.#services = services
     this.#log = new ThrottledLog(services.clock, (topic, count) =>
       services.logger.warn(
-        'retained messages were not stored: this node is at retained.messagesMax or retained.bytesMax, or short of memory or disk, or a tenant is at its retainedMax or its share of these limits; raise the limit or delete retained messages',
+        'retained messages were refused or not stored: this node is at retained.messagesMax or retained.bytesMax, or short of memory or disk, or a tenant is at its retainedMax or its share of these limits; raise the limit or delete retained messages',
         { event: 'retained.limit-reached', topic: loggedName(topic), count },
       ),
     )
@@ -66,6 +74,14 @@ export class RetainedLimits implements LimitUsage {
 
   get byteCount(): number {
     return this.#index.byteCount
+  }
+
+  get messagesMax(): number {
+    return Math.min(this.#services.options.retainedMessagesMax, this.clusterMaxima.messagesMax)
+  }
+
+  get bytesMax(): number {
+    return Math.min(this.#services.options.retainedBytesMax, this.clusterMaxima.bytesMax)
   }
 
   get isShort(): boolean {
@@ -82,22 +98,22 @@ export class RetainedLimits implements LimitUsage {
     return this.#sharing()?.view?.usage ?? this
   }
 
-  /**
-   * True if a message from this node can be retained. The configured limits never prevent a deletion, or an update that is small or no larger.
-   * `isAdmitted` skips `exceedsCapacity` for a message that has passed it and will be acknowledged: the heap may have filled up since.
-   */
-  hasRoomFor(topic: string, payloadBytes: number, propertyBytes: number, isAdmitted = false): boolean {
-    if (payloadBytes === 0) return true
-    if (
-      (!isAdmitted && this.exceedsCapacity(topic, payloadBytes)) ||
-      this.#exceedsTenantQuota(topic, payloadBytes + propertyBytes)
+  /** True if a message from this node can be retained. */
+  hasRoomFor(topic: string, payloadBytes: number, propertyBytes: number): boolean {
+    return (
+      !this.exceedsCapacity(topic, payloadBytes) && this.isWithinLimits(topic, payloadBytes, propertyBytes)
     )
-      return false
-    const { retainedMessagesMax, retainedBytesMax } = this.#services.options
+  }
+
+  /** Checks the configured limits and the tenant's quota. They never prevent a deletion, or an update that is small or no larger. */
+  isWithinLimits(topic: string, payloadBytes: number, propertyBytes: number, isWill = false): boolean {
+    if (payloadBytes === 0) return true
+    const bytes = payloadBytes + propertyBytes
+    if (this.#exceedsTenantQuota(topic, bytes)) return false
     const { count, byteCount } = this.#usage
-    const hasBytes = byteCount < retainedBytesMax
-    if (hasBytes && count < retainedMessagesMax) return true
-    return this.#isUpdate(topic, hasBytes ? 0 : payloadBytes + propertyBytes)
+    const hasBytes = byteCount < this.bytesMax * (isWill || bytes <= STATUS_BYTES_MAX ? RESERVE_FACTOR : 1)
+    const messagesMax = isWill ? Math.floor(this.messagesMax * RESERVE_FACTOR) : this.messagesMax
+    return (hasBytes && count < messagesMax) || this.#isUpdate(topic, hasBytes ? 0 : bytes)
   }
 
   /** True if the heap or disk is nearly full, and the payload would add a topic or enlarge a topic's message by over `GROWTH_BYTES`. */
@@ -112,10 +128,9 @@ export class RetainedLimits implements LimitUsage {
     const view = this.#sharing()?.view
     if (view === undefined) return false
     if (needsStamp || !this.hasSpace) return true
-    const { retainedMessagesMax, retainedBytesMax, packetBytesMax } = this.#services.options
     const { count, byteCount } = view.usage
-    const marginBytes = 2 * packetBytesMax
-    if (count + LOOKUP_MARGIN_MESSAGES > retainedMessagesMax || byteCount + marginBytes > retainedBytesMax)
+    const marginBytes = 2 * this.#services.options.packetBytesMax
+    if (count + LOOKUP_MARGIN_MESSAGES > this.messagesMax || byteCount + marginBytes > this.bytesMax)
       return true
     const tenant = this.#activeTenantOf(topic)
     if (tenant === undefined) return false
@@ -129,7 +144,7 @@ export class RetainedLimits implements LimitUsage {
   hasSpareQuota(topic: string): boolean {
     const tenant = this.#activeTenantOf(topic)
     if (tenant === undefined || this.#sharing()?.view?.hasTenantUsage === false) return false
-    const spareBytes = SPARE_SHARE_MIN * this.#services.options.retainedBytesMax
+    const spareBytes = SPARE_SHARE_MIN * this.bytesMax
     return (
       !this.#exceedsTenantCount(tenant, SPARE_MESSAGES_MIN) && !this.#exceedsTenantBytes(tenant, spareBytes)
     )
@@ -140,12 +155,12 @@ export class RetainedLimits implements LimitUsage {
     const view = this.#sharing()?.view
     // A reader may have missed the deletion of its own message, so any topic can be new.
     if (view === undefined && topic !== this.#newestTopic) return false
-    const { retainedMessagesMax, retainedBytesMax } = this.#services.options
+    const { messagesMax, bytesMax } = this
     const { count, byteCount } = this.#usage
     const { absentBytes } = view ?? this
     return (
-      retainedMessagesMax - count <= Math.min(SPARE_MESSAGES_MIN, SPARE_SHARE_MIN * retainedMessagesMax) ||
-      retainedBytesMax - byteCount - absentBytes <= SPARE_SHARE_MIN * retainedBytesMax
+      messagesMax - count <= Math.min(SPARE_MESSAGES_MIN, SPARE_SHARE_MIN * messagesMax) ||
+      bytesMax - byteCount - absentBytes <= SPARE_SHARE_MIN * bytesMax
     )
   }
 
@@ -187,13 +202,6 @@ export class RetainedLimits implements LimitUsage {
     return true
   }
 
-  /** True if the message cannot be retained, and either its topic may keep an older one or its tenant is at its quota. */
-  blocksUpdate(topic: string, payloadBytes: number, propertyBytes: number): boolean {
-    if (this.hasRoomFor(topic, payloadBytes, propertyBytes)) return false
-    if (this.overshootMax() > 0) return true
-    return this.#isUpdate(topic) || this.#exceedsTenantQuota(topic, payloadBytes + propertyBytes)
-  }
-
   /** Called when a topic's entry changes. */
   changed(topic: string, before: RetainedEntry | undefined, after: RetainedEntry | undefined): void {
     const added = messageCount(after) - messageCount(before)
@@ -226,14 +234,14 @@ export class RetainedLimits implements LimitUsage {
     const own = tenantMessages.of(tenant) + added
     return (
       own > (this.#tenants?.get(tenant)?.retainedMax ?? Infinity) ||
-      exceedsShare(own, count + added, this.#services.options.retainedMessagesMax)
+      exceedsShare(own, count + added, this.messagesMax)
     )
   }
 
   #exceedsTenantBytes(tenant: string, added: number): boolean {
     const { byteCount, tenantAbsentBytes, tenantBytes } = this.#usage
     const total = byteCount + tenantAbsentBytes + added
-    return exceedsShare(tenantBytes.of(tenant) + added, total, this.#services.options.retainedBytesMax)
+    return exceedsShare(tenantBytes.of(tenant) + added, total, this.bytesMax)
   }
 
   #activeTenantOf(topic: string): string | undefined {
@@ -245,7 +253,7 @@ export class RetainedLimits implements LimitUsage {
     return this.#services.access?.policy.rules?.tenants?.active
   }
 
-  /** Counts and logs a message that was not retained. */
+  /** Counts and logs a message that was refused or not retained. */
   report(topic: string): void {
     this.#services.stats.retainedRefused++
     this.#log.note(topic)

@@ -188,12 +188,12 @@ export class RetainedMessages implements RetainedReplica {
    * Handles a PUBLISH with RETAIN: replaces the topic's message, or deletes it if the payload is empty [MQTT-3.3.1-6],
    * and stamps the publication so that peers do the same. If a limit prevents storing it, keeps the old message, reports
    * that and returns false. The caller must wait for the journal commit before acknowledging. A large payload stays on this
-   * node until its assigned nodes have it. For `isAdmitted`, see `RetainedLimits.hasRoomFor`. `time` backdates the stamp,
+   * node until its assigned nodes have it. `isAdmitted` skips the limits, because the message will be acknowledged. `time` backdates the stamp,
    * so that the publication may lose against the stored one.
    */
   publish(publication: Publication, isAdmitted = false, time?: number): boolean {
     const { topic, payload, properties, publisher } = publication
-    const hasRoom = this.limits.hasRoomFor(topic, payload.length, properties?.length ?? 0, isAdmitted)
+    const hasRoom = isAdmitted || this.limits.hasRoomFor(topic, payload.length, properties?.length ?? 0)
     if (!hasRoom && !this.limits.mayPassOn(topic, payload.length)) {
       this.limits.report(topic)
       return false
@@ -254,7 +254,7 @@ export class RetainedMessages implements RetainedReplica {
     }
   }
 
-  /** `mayCache` is false for a message that is unlikely to be read here soon. For `isAdmitted`, see `RetainedLimits.hasRoomFor`. */
+  /** `mayCache` is false for a message that is unlikely to be read here soon. For `isAdmitted`, see `publish`. */
   apply(received: RetainedEntry, mayCache = true, isAdmitted = false): boolean {
     const { topic, stamp } = received
     const known = this.entryOf(topic)?.stamp

@@ -99,6 +99,7 @@ export function describeMember(
     ...(replication?.replicaCount === 2 ? { hasReplicationFactorThree: true } : {}),
     gaps: replication?.gaps ?? [],
     routedResizeNumber: 0,
+    ...options.retained.defaults,
     ...(promotedReplica === undefined ? {} : { promotedReplica }),
   }
 }

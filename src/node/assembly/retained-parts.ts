@@ -5,6 +5,7 @@ import { onOtherMachines } from '../../../core/ports/membership.ts'
 import type { RetainedPlacement } from '../../../routing/retained/retained-placement.ts'
 import { RetainedReplication } from '../../../routing/retained/retained-replication.ts'
 import type { MqttBroker } from '../../mqtt/mqtt-broker.ts'
+import type { RetainedLimits } from '../../mqtt/retained/retained-limits.ts'
 import { deliverLate } from '../../mqtt/retained/late-delivery.ts'
 import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
 import type { ClusterParts } from './cluster-parts.ts'
@@ -27,6 +28,7 @@ export function assembleRetained(
   const { coordinator, timeline, secret, localIndex, router, forwarder, interest, mqtt, placement } = parts
   const late = { index: localIndex, clock, retained: mqtt.retained, repeats: mqtt.repeats }
   mqtt.retained.limits.overshootMax = trackStartAlone(coordinator, options)
+  followSmallestMember(coordinator, options, mqtt.retained.limits)
   mqtt.retained.isAlone = () =>
     options.coordination.store !== 'embedded' && !hasServingPeer(coordinator, options.nodeId)
   return new RetainedReplication(
@@ -57,6 +59,26 @@ export function assembleRetained(
       isStandalone: options.coordination.store === 'embedded',
     },
   )
+}
+
+/** Every member stores what any member admits, so a limit that is derived from the machine must suit the smallest one. */
+function followSmallestMember(
+  coordinator: Coordinator,
+  { retained }: BrokerOptions,
+  limits: RetainedLimits,
+): void {
+  const smallest = (field: 'retainedMessagesDefault' | 'retainedBytesDefault'): number =>
+    retained.defaults?.[field] === undefined
+      ? Infinity
+      : Math.min(...coordinator.members.map(member => member[field] ?? Infinity))
+  coordinator.addListener({
+    onMembersChanged: () => {
+      limits.clusterMaxima = {
+        messagesMax: smallest('retainedMessagesDefault'),
+        bytesMax: smallest('retainedBytesDefault'),
+      }
+    },
+  })
 }
 
 /** True if a member on another machine serves. A promoted replica does not count, because it has no retained index. */

@@ -10,7 +10,7 @@ import type { ClockAndLogger } from '../../../core/ports/base-ports.ts'
 import type { HeapUsage, MemoryResources } from '../../../core/ports/memory.ts'
 import { mibText } from '../mib-text.ts'
 import { ClientShedder } from './client-shedder.ts'
-import { CRITICAL, DEPLETED, EXHAUSTED, FULL, NO_HEADROOM, usableHeapBytes } from './levels.ts'
+import { CRITICAL, DEPLETED, EXHAUSTED, FULL, NO_HEADROOM, totalBytes, usableHeapBytes } from './levels.ts'
 import { SystemMemory } from './system-memory.ts'
 
 /** Maximum calls of `noteUse` between checks. If each admits a 64 KiB topic, the heap grows by only a few MB. */
@@ -177,8 +177,4 @@ export class MemoryMonitor {
   #heapShare(heap = this.#components.resources.heap()): number {
     return heap.usedBytes / usableHeapBytes(heap.limitBytes)
   }
-}
-
-function totalBytes({ usedBytes, externalBytes }: HeapUsage): number {
-  return usedBytes + externalBytes
 }

@@ -5,7 +5,7 @@
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { MemoryResources } from '../../../core/ports/memory.ts'
 import { mibText } from '../mib-text.ts'
-import { CRITICAL, FULL } from './levels.ts'
+import { CRITICAL, FULL, totalBytes } from './levels.ts'
 
 const RECOVERED = 0.8
 /** Page cache for the program's code. Without it the process stalls before the kernel kills it. */
@@ -14,12 +14,12 @@ const RESERVE_BYTES = 16 * 1024 * 1024
 const SCALE_BYTES_MAX = 4 * 1024 * 1024 * 1024
 /** Time for the node's other processes to release their garbage, before a shortage that is not critical counts. */
 const GRACE_MS = 600
-/** Releases take at most this share of the time. */
+/** Releases without a sign of garbage take at most this share of the time. */
 const RELEASE_TIME_SHARE = 0.1
 /** A full node has little garbage, so it releases memory less often. */
 const FULL_RELEASE_TIME_SHARE = 0.02
 const FULL_RELEASE_INTERVAL_MS = 10_000
-/** A release takes time in proportion to the heap. Known garbage of this fraction of the heap repays it at any time. */
+/** A release takes time in proportion to the heap. Garbage of this fraction of the heap repays it at any time. */
 const REPAYING_SHARE = 1 / 8
 
 interface Components {
@@ -39,6 +39,8 @@ export class SystemMemory {
   /** Since when the share has been at least `FULL`; Infinity while it is lower. */
   #shortSinceMs = Infinity
   #releaseAtMs = -Infinity
+  /** The size of heap and buffers after the last release. */
+  #releasedBytes = 0
 
   constructor(components: Components) {
     this.#components = components
@@ -72,8 +74,11 @@ export class SystemMemory {
   /** Returns false if the last release is too recent. */
   releaseIfWorthwhile(): boolean {
     const { clock, resources } = this.#components
-    const repays = this.garbageBytes > 0 && this.garbageBytes >= REPAYING_SHARE * resources.heap().usedBytes
-    if (!repays && clock.now() < this.#releaseAtMs) return false
+    const heap = resources.heap()
+    // Where garbage could raise the level or kill the process, all growth is suspected of being garbage.
+    const isUrgent = this.share >= (this.isFull ? CRITICAL : FULL)
+    const garbageBytes = Math.max(this.garbageBytes, isUrgent ? totalBytes(heap) - this.#releasedBytes : 0)
+    if (garbageBytes < REPAYING_SHARE * heap.usedBytes && clock.now() < this.#releaseAtMs) return false
     this.release()
     return true
   }
@@ -88,6 +93,7 @@ export class SystemMemory {
       : durationMs / RELEASE_TIME_SHARE
     this.#releaseAtMs = startMs + pauseMs
     this.garbageBytes = 0
+    this.#releasedBytes = totalBytes(resources.heap())
     this.#read()
   }
 

@@ -5,6 +5,7 @@ import { connectorTypes } from '../../connectors/types/connector-types.ts'
 import { readSecret } from '../../connectors/types/secret-files.ts'
 import { connectorQueue } from '../../../core/queues/connector-queue.ts'
 import { limits } from '../../../core/limits.ts'
+import type { RetainedMaxima } from '../../../core/retained/limit-usage.ts'
 import type { AccessPolicy } from '../../../core/ports/access-policy.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
@@ -28,6 +29,7 @@ import { storeMetrics } from '../metrics/store-metrics.ts'
 import type { NodeMembership } from './open-membership.ts'
 import type { NodeReplication } from './open-replication.ts'
 import type { NodeStorage } from './open-storage.ts'
+import { retainedDefaults } from './retained-defaults.ts'
 import type { Startup } from './startup.ts'
 import type { UserStores } from './user-stores.ts'
 
@@ -52,7 +54,7 @@ export async function openBroker(
 
   const { worker } = components
   const options = {
-    ...brokerOptions(config),
+    ...brokerOptions(config, await retainedDefaults(config.node.dataDir, worker?.workers.length ?? 1)),
     ...identity,
     ...(worker && { workers: worker.workers, hasDedicatedWorker: config.node.dedicatedIndexWorker }),
   }
@@ -157,7 +159,7 @@ async function openSpanExporter(
   )
 }
 
-function brokerOptions(config: NodeConfig): BrokerOptions {
+function brokerOptions(config: NodeConfig, derived: RetainedMaxima): BrokerOptions {
   const { suspendHoldMs, ...coordination } = config.coordination
   const { onOwnerLost, storedWillBytesMax, failoverAfterMs, ...sessions } = config.sessions
   return {
@@ -174,6 +176,10 @@ function brokerOptions(config: NodeConfig): BrokerOptions {
       inlineBytesMax: config.retained.inlineBytesMax,
       sharedIndexMessagesMin:
         config.retained.sharedIndexMessagesMin === 'off' ? undefined : config.retained.sharedIndexMessagesMin,
+      defaults: {
+        ...(config.retained.messagesMax === undefined && { retainedMessagesDefault: derived.messagesMax }),
+        ...(config.retained.bytesMax === undefined && { retainedBytesDefault: derived.bytesMax }),
+      },
     },
     forwarding: {
       acceptTimeoutMs: config.routing.acceptTimeoutMs,
@@ -194,8 +200,8 @@ function brokerOptions(config: NodeConfig): BrokerOptions {
       inflightMax: sessions.inflightMax ?? limits.inflightDefault,
       requestedInflightMax: sessions.inflightMax ?? limits.requestedInflightMax,
       queueWindow: limits.queueWindow,
-      retainedMessagesMax: config.retained.messagesMax,
-      retainedBytesMax: config.retained.bytesMax,
+      retainedMessagesMax: config.retained.messagesMax ?? derived.messagesMax,
+      retainedBytesMax: config.retained.bytesMax ?? derived.bytesMax,
       retainedReadBytesMax: Math.min(limits.retainedReadBytesMax, getHeapStatistics().heap_size_limit / 8),
       subackBarrier: config.routing.subackBarrier,
       barrierTimeoutMs: config.routing.barrierTimeoutMs,

@@ -42,7 +42,7 @@ export async function openStorage({ config, components, ports, closers }: Startu
     clock,
     mayLose,
     reclaim,
-    writeBufferBytes: writeBufferBytesFor(config.retained.messagesMax),
+    writeBufferBytes: writeBufferBytesFor(config.retained.messagesMax ?? 0),
   })
   const integrity = new OwnerIntegrity(disk, {
     ...config.storage,

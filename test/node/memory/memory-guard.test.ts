@@ -21,6 +21,7 @@ describe('the memory guard', () => {
   let shed: string[]
   let events: unknown[]
   let releases: number
+  let releaseMs: number
 
   const heldMib = (): number =>
     [...new Set([...clients].map(({ payload }) => payload))].reduce((sum, { mib }) => sum + mib, 0)
@@ -47,6 +48,9 @@ describe('the memory guard', () => {
     clock = new VirtualClock()
     memory = { limit: 512, heapLimit: 384, other: 40, garbage: 0, index: 0 }
     ;[clients, shed, events, releases] = [new Set(), [], [], 0]
+    releaseMs = 0
+    const now = clock.now.bind(clock)
+    clock.now = () => now() + releases * releaseMs
     const bufferMib = (): number => heldMib() + memory.garbage + memory.index
     const resources = {
       heap: () => ({
@@ -102,6 +106,16 @@ describe('the memory guard', () => {
     memory.garbage = 410
     await clock.advance(3000)
     assert.deepEqual([monitor.lacksHeadroom, events, releases], [false, [], 1])
+  })
+
+  it('releases garbage as often as it must, however long a release takes', async () => {
+    releaseMs = 2000
+    for (let round = 0; round < 3; round++) {
+      memory.garbage = 410
+      for (let query = 0; query < 64; query++) assert.equal(monitor.isFull, false)
+    }
+    await clock.advance(250)
+    assert.deepEqual([events, releases], [[], 3])
   })
 
   it('gives another worker time to release its garbage', async () => {

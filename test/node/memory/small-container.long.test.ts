@@ -62,8 +62,9 @@ for (const workers of [1, 2])
         log: { format: 'json' },
       }
       const file = join(directory, 'grapevine.yaml')
-      await writeFile(file, stringify(config))
-      broker = await BrokerProcess.withConfig(file, { wrapper: group.wrapper }).untilReady()
+      await writeFile(file, stringify(config, { aliasDuplicateObjects: false }))
+      broker = BrokerProcess.withConfig(file, { wrapper: group.wrapper })
+      await broker.untilReady()
       ports = Array.from(broker.stdout.matchAll(/(?:mqtts?|ws):\/\/127\.0\.0\.1:(\d+)/g), ([, port]) =>
         Number(port),
       )

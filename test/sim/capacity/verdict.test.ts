@@ -9,6 +9,7 @@ import { sizedPlan } from '../../../sim/capacity/sized-plan.ts'
 import { sizingOf } from '../../../sim/capacity/sizing.ts'
 import { verdictOf } from '../../../sim/capacity/verdict.ts'
 import { shippedConstants, type Constants } from '../../../sim/constants/constants.ts'
+import { retainedDefaultsFor } from '../../../src/node/wiring/retained-defaults.ts'
 import { parseConfig } from '../../../src/config/parse-config.ts'
 import { runCli, spawnCli } from '../../cli/run-cli.ts'
 import { constantsWith } from '../support/constants-with.ts'
@@ -235,9 +236,9 @@ describe('the capacity verdict', () => {
         assert.ok(sessions.subscriptionsMax >= plan.asked.subscriptionsPerClient)
         assert.ok(sessions.storedWillBytesMax > connections * (1 - persistentShare) * 200)
         assert.equal(queues.sessionBytesMax, undefined)
-        assert.ok(retained.messagesMax > clients)
+        assert.ok((retained.messagesMax ?? 0) > clients)
         // Small payloads are on every machine, and large ones on two.
-        assert.ok(retained.bytesMax > clients * (0.7 * 500 + 0.3 * 10_000 * Math.min(1, 2 / machines)))
+        assert.ok((retained.bytesMax ?? 0) > clients * (0.7 * 500 + 0.3 * 10_000 * Math.min(1, 2 / machines)))
         assert.ok(0.8 * (coordination.etcd.quotaBytes ?? 2 ** 31) > peakUse(load, 'etcd size'))
       })
 
@@ -259,7 +260,9 @@ describe('the capacity verdict', () => {
       >
       const { plan, load } = estimate({ ...demanding, 'shared-retained-index': 0 })
       const settings = requiredSettings(plan, load).filter(({ key }) => !key.startsWith('coordination.'))
-      assert.equal(settings.length, 8)
+      assert.equal(settings.length, 7)
+      // The retained limits depend on the machine, and the estimate assumes their floors.
+      config['retained'] = { ...config['retained'], ...retainedDefaultsFor(2 ** 29, 2 ** 31, 1) }
       for (const setting of settings) {
         const [section = '', key = ''] = setting.key.split('.')
         assert.equal(setting.default, config[section]?.[key], setting.key)
