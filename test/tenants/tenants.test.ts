@@ -155,7 +155,7 @@ describe('tenants on one node', function () {
   it('are not entered by a root rule that takes its topic from the message', async () => {
     const rules = [
       { name: 'move', filters: ['move'], rewrite: '${json.to}' },
-      { name: 'copy', filters: ['replica'], republish: { topic: '${json.to}' } },
+      { name: 'copy', filters: ['copy'], republish: { topic: '${json.to}' } },
     ]
     await change(node, 'PUT', 'rules', { rules })
     await addQueue(node, 'acme:q')

@@ -1,5 +1,5 @@
 /**
- * Closes the connections that hold the most memory, once all of them together hold more than the node can spare (PROTOCOL 1.19).
+ * Closes the connections that hold the most memory, once all of them together hold more than the node can spare (PROTOCOL 1.20).
  *
  * The connections may take two thirds of the memory that the rest of the node leaves below the level `FULL`. They can therefore use a large
  * machine for a large burst, and still do not make a node full. Workers that share a container need not know of each other: each sees the

@@ -385,8 +385,12 @@ export const plantedBugs = {
     RetainedDelivery.prototype.holds = () => false
   },
   'a stored write is not repeated after an older one': () => (Session.prototype.deliverRepeat = () => false),
-  'a retained update at the limit is acknowledged and not stored': inBrokers(({ mqtt }) => {
-    mqtt.retained.limits.blocksUpdate = () => false
+  'a retained update at the limit is acknowledged and not stored': inBrokers(({ mqtt: { retained } }) => {
+    const isWithinLimits = retained.limits.isWithinLimits.bind(retained.limits)
+    const publish = retained.publish.bind(retained)
+    retained.limits.isWithinLimits = () => true
+    retained.publish = (message, ...rest) =>
+      isWithinLimits(message.topic, message.payload.length, 0) && publish(message, ...rest)
   }),
   'retained messages of other nodes are ignored': inBrokers(keepRetainedToItself),
   'retained payloads on other nodes are not fetched': inBrokers(({ retainedReplication }) => {
