@@ -4,6 +4,7 @@ import { ThrottledLog } from '../../core/logging/throttled-log.ts'
 import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import type { ClientEvent } from '../../core/ports/operator/client-events.ts'
 import { webhookEvents, type NodeEvents } from '../../core/ports/operator/node-events.ts'
+import type { Acceptance } from '../../core/ports/routing.ts'
 import type { Publication } from '../../core/publication.ts'
 import { clientEventView } from '../webhooks/event-views.ts'
 import { describeThrown } from './describe-thrown.ts'
@@ -79,8 +80,8 @@ export class EventListeners implements NodeEvents, NodeEventSource {
     else this.#early.push(() => this.#emit(event, { member }))
   }
 
-  readonly published = (publication: Publication): void => {
-    this.#ports.webhooks.published?.(publication)
+  readonly published = (publication: Publication, acceptance?: Acceptance): void => {
+    this.#ports.webhooks.published?.(publication, acceptance)
     if (this.#byName.size === 0 || !this.#byName.has('message.published')) return
     const { topic, payload, qos, retain, publisher } = publication
     const clientId = networkClientId(publisher) || null

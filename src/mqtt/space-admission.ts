@@ -37,7 +37,7 @@ export class SpaceAdmission {
     )
     this.#shareLog = new ThrottledLog(clock, (topic, count) =>
       logger.warn(
-        'refusing messages for a queue, connector or outbox that is at its share of the disk; grapevine status names it',
+        'refusing messages for a queue, connector, outbox or webhook that is at its share of the disk; grapevine status names it',
         { event: 'backlog.refusing', topic: loggedName(topic), count },
       ),
     )

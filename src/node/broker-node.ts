@@ -43,6 +43,7 @@ import type { OperatorMessages } from './operator/operator-messages.ts'
 import { prepareRestart, type RestartOptions } from './drain/planned-restart.ts'
 import { DiskWatchdog } from './disk-watchdog.ts'
 import { loadJournals } from './load-journals.ts'
+import { webhookMemberOf } from './events/webhook-member.ts'
 import { MeshPeers } from './mesh-peers.ts'
 import { RouteRecovery } from './route-recovery.ts'
 import { damageMetrics } from './metrics/damage-metrics.ts'
@@ -167,6 +168,7 @@ export class BrokerNode implements NodeStatusSource {
     await this.interest.load(this.#peers().length)
     transport.start(this.#options.nodeId, incarnation)
     this.parts.router.start(incarnation)
+    this.#ports.webhooks?.start(webhookMemberOf(this.parts, this.#options))
     this.retainedReplication.start(incarnation, () => this.#receivesChanges())
     this.interest.start(this.#options.nodeId, incarnation)
     this.coordinator.mode.serve(this.interest.feeds, () => this.control.etcdModeLoad())
@@ -275,7 +277,11 @@ export class BrokerNode implements NodeStatusSource {
   }
 
   metrics(): readonly Metric[] {
-    return [...this.#metrics, ...this.#lifecycles.flatMap(feature => feature.metrics?.() ?? [])]
+    return [
+      ...this.#metrics,
+      ...(this.#ports.webhooks?.metrics() ?? []),
+      ...this.#lifecycles.flatMap(feature => feature.metrics?.() ?? []),
+    ]
   }
 
   /** Prepares a stop that keeps offline sessions on this node's disk. Resolves with false if that is not safe or a drain is in progress. */
@@ -313,6 +319,8 @@ export class BrokerNode implements NodeStatusSource {
     while (wills.hasUnsettled && this.coordinator.epoch.isSettling(0) && clock.now() < willsEndMs)
       await pause(clock, RECLAIM_POLL_MS)
     this.parts.nodeEvents.leaving()
+    const webhooksStopped = this.#ports.webhooks?.stop()
+    if (webhooksStopped !== undefined) await webhooksStopped
     this.#routeRecovery.stop()
     this.#meshPeers.stop()
     this.interest.stop()
@@ -428,7 +436,8 @@ export class BrokerNode implements NodeStatusSource {
   }
 
   get #holdsNothing(): boolean {
-    return this.mqtt.sessions.isEmpty && this.forwarder.areQueuesEmpty
+    const hasEvents = (this.#ports.webhooks?.awaited.length ?? 0) > 0
+    return !hasEvents && this.mqtt.sessions.isEmpty && this.forwarder.areQueuesEmpty
   }
 
   #peers(): readonly Member[] {

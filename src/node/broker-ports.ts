@@ -33,6 +33,7 @@ import type { Store } from '../../core/ports/storage/store.ts'
 import type { PromotedReplicas, StoreReplication } from '../../core/ports/replication/store-replication.ts'
 import type { TimelineMemory } from '../../core/ports/storage/timeline-memory.ts'
 import type { SpanExporter } from '../../core/ports/tracing.ts'
+import type { WebhookBacklogs } from '../../core/ports/webhooks.ts'
 import type { SubscriptionMode } from '../../core/ports/subscription-mode.ts'
 import type { MqttOptions } from '../mqtt/mqtt-options.ts'
 import type { StoreIntegrity } from '../../core/ports/storage/store-integrity.ts'
@@ -82,6 +83,7 @@ export interface BrokerPorts extends BasePorts {
   readonly spanExporter?: SpanExporter
   /** Receives client, node and message events, for webhooks and `node.on()`. */
   readonly events?: NodeEvents | undefined
+  readonly webhooks?: WebhookBacklogs | undefined
   /** Persists the coordination store's epoch. Without it, a reset of that store is not detected across restarts. */
   readonly epochMemory?: EpochMemory
   /** Heap bytes in use; absent if they cannot be measured. */

@@ -15,7 +15,7 @@ const NAME_FILE = 'joined-as'
 const RUN_FILE = 'machine-run'
 /** Created by an operator, to make the next start use this directory even if its replica is newer. */
 const DISCARD_FILE = 'discard-replica'
-/** Holds the number of undelivered events of each webhook. */
+/** Releases up to 0.7.0 counted the lost events of each webhook in this file. */
 const WEBHOOK_LOSS_FILE = 'webhook-losses'
 /** Holds the names of the queues and connectors that the configuration had at the last start. */
 const DECLARED_FILE = 'declared'
@@ -163,7 +163,7 @@ export function markIncomplete(dir: string): Promise<void> {
   return writeNote(dir, RUN_FILE, 'incomplete')
 }
 
-/** Returns the file that counts undelivered webhook events. */
+/** Returns the file for `readLossFile`. */
 export function webhookLossFile(dir: string): NoteFile {
   return noteFile(dir, WEBHOOK_LOSS_FILE)
 }

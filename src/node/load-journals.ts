@@ -41,6 +41,7 @@ export async function loadJournals(
     await forwarder.peers.restore(directory?.deletions.isObsolete)
     directory?.restored(storedAtMs)
     await interest.offline.restore()
+    if (ports.webhooks !== undefined) await ports.webhooks.restore()
     for (const id of delivered) localRouter.noteDelivered(id)
   } catch (error) {
     await integrity.noteLoadFailure(error)

@@ -41,6 +41,8 @@ const kinds = {
   'watermark list': 40,
   'shared payload': 50,
   'queued reference': 51,
+  'webhook events': 70,
+  'webhook state': 71,
 } as const
 type Kind = keyof typeof kinds
 

@@ -10,6 +10,7 @@ import { StoreRetainedJournal } from './store-retained-journal.ts'
 import { StoreSeenJournal } from './store-seen-journal.ts'
 import { StoreSessionJournal } from './store-session-journal.ts'
 import { storeTimelineMemory } from './store-timeline-memory.ts'
+import { StoreWebhookJournal } from './store-webhook-journal.ts'
 
 interface JournalOptions {
   /** The store that `store` wraps. Without it, the retained index has no checkpoint. */
@@ -38,6 +39,7 @@ export function storeJournals(
     ),
     outboxJournal: new StoreOutboxJournal(writer),
     seenJournal: new StoreSeenJournal(writer),
+    webhookJournal: new StoreWebhookJournal(writer),
     cleanWillJournal: storeCleanWillJournal(writer),
     timelineMemory: storeTimelineMemory(writer),
     epochMemory: storeEpochMemory(store, logger),

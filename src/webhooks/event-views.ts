@@ -7,7 +7,7 @@ import type { WebhookEvent } from '../../core/ports/operator/node-events.ts'
 /** The fields of an event other than `event`, `atMs` and `nodeId`. docs/reference/webhook-events.json has the schemas. */
 export type EventFields = Readonly<Record<string, string | number | boolean | null | undefined>>
 
-type PublishedMessage = Pick<ConnectorMessage, 'topic' | 'payload' | 'qos' | 'retain' | 'publisher'>
+export type PublishedMessage = Pick<ConnectorMessage, 'topic' | 'payload' | 'qos' | 'retain' | 'publisher'>
 
 export function clientEventView(event: ClientEvent): readonly [WebhookEvent, EventFields] | undefined {
   switch (event.kind) {

@@ -27,11 +27,10 @@ export class WebhookCaller {
     this.#current = new HttpCaller({ url: this.#url, timeoutMs: TIMEOUT_MS, ca }, this.#clock)
   }
 
-  /** Resolves with the response status. */
-  async post(...request: Parameters<HttpCaller['post']>): Promise<number> {
+  async post(...request: Parameters<HttpCaller['post']>): ReturnType<HttpCaller['post']> {
     const caller = (this.#busy = this.#current)
     try {
-      return (await caller.post(...request)).status
+      return await caller.post(...request)
     } finally {
       this.#busy = undefined
       if (caller !== this.#current) caller.close()

@@ -1,268 +1,284 @@
-import type { BasePorts } from '../../core/ports/base-ports.ts'
-import { within } from '../../core/promises.ts'
-import { Backoff } from '../../core/backoff.ts'
-import { batches } from '../../core/collections/batches.ts'
+/**
+ * Fills and empties the backlog of one webhook. Batches leave in order, one at a time: to the receiver, or to another member if this one
+ * is leaving or does not have the webhook (PROTOCOL 19.5).
+ */
 import { errorMessage } from '../../core/errors.ts'
+import type { NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
-import { signatureHeaders, signingKey } from './signature.ts'
-import type { WebhookCaller } from './webhook-caller.ts'
+import type { BasePorts } from '../../core/ports/base-ports.ts'
+import type { LogEventFields } from '../../core/ports/logger.ts'
+import type { Acceptance } from '../../core/ports/routing.ts'
+import type { WebhookMember } from '../../core/ports/webhooks.ts'
+import { within } from '../../core/promises.ts'
+import { BacklogLimit, type LimitCapacity } from './backlog-limit.ts'
+import type { BacklogTransfer, Offer } from './backlog-transfer.ts'
+import { isLossReport, type Batch, type StoredEvent } from './stored-events.ts'
+import { WebhookBacklog, type BacklogPorts } from './webhook-backlog.ts'
+import { TOO_LARGE, type WebhookReceiver } from './webhook-receiver.ts'
 
-/** An event in the send queue. It is serialized only when it is sent. */
-export interface QueuedEvent {
-  /** Approximate size in memory. */
-  readonly bytes: number
-  toJSON(): object
+export interface TargetPorts extends BasePorts, BacklogPorts {
+  readonly room: LimitCapacity
+  readonly transfer: Pick<BacklogTransfer, 'findTaker' | 'give'>
 }
 
-/** Events that a receiver has not accepted and that will not be sent again. */
-export interface Loss {
-  readonly count: number
-  /** True after a crash, when the exact count is unknown. The count may then be 0. */
-  readonly isEstimate: boolean
-}
-
-interface TargetOptions {
-  readonly name: string
-  readonly secret: string
-  readonly cluster: string
-  /** Creates the `events.dropped` event that reports a loss. */
-  readonly lossEvent: (loss: Loss) => QueuedEvent
-}
-
-interface TargetPorts extends BasePorts {
-  readonly caller: Pick<WebhookCaller, 'post' | 'close'>
-}
-
-/** `loss` is set if the event is a loss report. */
-type Entry = { readonly event: QueuedEvent; readonly loss?: Loss }
-
-/** An idle sender waits this long after the first event, so that later events can share its request. Shutdown ends the wait. */
+/** An idle sender waits this long after the first event, so that later events can share its request. */
 const BATCH_DELAY_MS = 200
-const RETRY_FIRST_MS = 1000
-const RETRY_MAX_MS = 60_000
-/** Time allowed for flushing the queue at shutdown. */
-const CLOSE_MS = 3000
+/** How often a batch that cannot leave is considered again, so that a drain does not wait for the receiver's backoff. */
+const CHECK_INTERVAL_MS = 1000
+/** The time between two searches for a member that has the webhook. A drain searches at every check. */
+const SEARCH_INTERVAL_MS = 10_000
+/** Time allowed for sending at shutdown. */
+const STOP_MS = 3000
 /** How long a batch size that was lowered after HTTP 413 stays in force. */
 const LOWERED_LIMIT_MS = 600_000
-const TOO_LARGE = 413
-/** Statuses after which sending the same request again is pointless. */
-const REJECTED: readonly number[] = [400, TOO_LARGE, 422]
-const NO_LOSS: Loss = { count: 0, isEstimate: false }
+/** How long the events of a webhook that no node has are kept. */
+export const UNCONFIGURED_MS_MAX = 24 * 3_600_000
 
-/**
- * Delivers events to one receiver: in order, in batches, one request at a time, with retries. The queue is bounded in count and bytes.
- *
- * Invariant: every event is acknowledged by the receiver, or is counted in `undelivered` until the receiver has acknowledged a loss
- * report that covers it.
- */
 export class WebhookTarget {
   readonly name: string
-  readonly stats = { sent: 0, dropped: 0, failures: 0 }
-  readonly #options: TargetOptions
+  readonly backlog: WebhookBacklog
+  /** Undefined if the webhook is not in this node's configuration. */
+  readonly receiver: WebhookReceiver | undefined
+  readonly stats = { sent: 0, dropped: 0 }
   readonly #ports: TargetPorts
-  readonly #key: Buffer
-  readonly #backoff: Backoff
-  #queue: Entry[] = []
-  #queuedBytes = 0
-  #inFlight: readonly Entry[] = []
-  /** Events dropped because the queue was full. They are reported at the tail of the queue. */
-  #overflow = 0
-  /** Lost events to report before the next batch: rejected by the receiver, or left by the previous process. */
-  #unreported = NO_LOSS
-  #isOverflowLogged = false
-  #loweredLimit = { bytes: 0, untilMs: -Infinity }
+  /** Both are undefined until `start`. */
+  #member: WebhookMember | undefined
+  #limit: BacklogLimit | undefined
+  #phase: 'running' | 'stopping' | 'stopped' = 'running'
   #sending: Promise<void> | undefined
-  #isFailing = false
-  #state: 'open' | 'closing' | 'closed' = 'open'
   #wake = (): void => {}
+  /** The member that took the last batch. It gets the later ones too, which keeps their order. */
+  #taker: NodeId | undefined
+  #searchedAtMs = -Infinity
+  /** False after a loss report, so that a receiver that rejects the report gets it only once per batch of events. */
+  #mayReport = true
+  #loweredLimit = { bytes: 0, untilMs: -Infinity }
+  /** The last events that a drain does not wait for. */
+  #unawaitedCount = 0
+  /** Each problem is logged once, until the backlog is empty. */
+  readonly #logged = new Set<string>()
 
-  constructor(options: TargetOptions, ports: TargetPorts) {
-    this.name = options.name
-    this.#options = options
+  constructor(name: string, receiver: WebhookReceiver | undefined, ports: TargetPorts) {
+    this.name = name
+    this.receiver = receiver
     this.#ports = ports
-    this.#key = signingKey(options.secret)
-    this.#backoff = new Backoff(ports.clock, ports.random, RETRY_FIRST_MS, RETRY_MAX_MS)
+    this.backlog = new WebhookBacklog(name, ports)
+    this.backlog.onDamage = count => (this.stats.dropped += count)
   }
 
-  get queuedCount(): number {
-    return this.#queue.length
+  /** True if a drain must wait for this webhook's events. */
+  get isAwaited(): boolean {
+    return this.backlog.count > this.#unawaitedCount
   }
 
-  /** The loss that the receiver would not know about if the process ended now. */
-  get undelivered(): Loss {
-    const overflow = { count: this.#overflow, isEstimate: false }
-    return lossOf([...this.#inFlight, ...this.#queue], sum(this.#unreported, overflow))
+  get refusesPublishers(): boolean {
+    return this.#limit?.refusesPublishers === true
   }
 
-  /** Queues an event. If the queue is full, `make` is not called and the event is dropped. */
-  offer(make: () => QueuedEvent): void {
-    if (this.#queue.length < limits.webhookEventsMax && this.#queuedBytes < limits.webhookBytesMax) {
-      this.#enqueue({ event: make() })
-      this.#start()
-      return
-    }
-    if (!this.#isOverflowLogged)
-      this.#ports.logger.warn('webhook queue is full; new events are dropped until the receiver catches up', {
-        event: 'webhook.queue-full',
-        webhook: this.name,
-      })
-    this.#isOverflowLogged = true
-    this.#overflow++
+  /** Stores an event, unless `BacklogLimit` drops it. `acceptance` waits for the commit. */
+  offer(event: StoredEvent, acceptance?: Acceptance): void {
+    const { backlog } = this
+    if (this.#phase === 'stopped') return
+    if (this.#limit?.admit(acceptance) === false) return this.#drop()
+    backlog.add(event)
+    acceptance?.requireCommitted(backlog.write())
+    this.#unawaitedCount = 0
+    this.#send()
+  }
+
+  /** Like `offer`, for a refused CONNECT. A draining node refuses clients until it stops, so the drain cannot wait for those events. */
+  offerRefusal(event: StoredEvent): void {
+    const unawaitedCount = this.#unawaitedCount + 1
+    this.offer(event)
+    if (this.#member?.isMigrating() === true) this.#unawaitedCount = unawaitedCount
+  }
+
+  #drop(): void {
+    this.#warnOnce(
+      'webhook backlog is at its share of the disk; events are dropped until the receiver catches up',
+      { event: 'webhook.queue-full' },
+    )
     this.stats.dropped++
+    this.backlog.drop()
   }
 
-  /** Reports a loss from before this process started, ahead of all other events. */
-  reportLoss(loss: Loss): void {
-    this.#unreported = sum(this.#unreported, loss)
-    if (isLoss(loss)) this.#start()
-  }
-
-  /** Flushes the queue for at most `CLOSE_MS`, or until a request would need a retry, and logs how many events were not delivered. */
-  async close(): Promise<void> {
-    if (this.#state !== 'open') return
-    this.#state = 'closing'
-    this.#wake()
-    await within(this.#ports.clock, CLOSE_MS, this.#sending ?? Promise.resolve())
-    this.#state = 'closed'
-    this.#ports.caller.close()
-    this.stats.dropped += eventCount([...this.#inFlight, ...this.#queue])
-    const { count } = this.undelivered
-    if (count > 0)
-      this.#ports.logger.warn(
-        'webhook events were not delivered before shutdown and are lost; events.dropped reports them after the next start',
-        { event: 'webhook.lost-at-shutdown', webhook: this.name, dropped: count },
-      )
-  }
-
-  #start(): void {
-    this.#sending ??= this.#sendAll().then(() => {
-      this.#sending = undefined
-      if (this.#queue.length > 0 && this.#state === 'open') this.#start()
-    })
-  }
-
-  async #sendAll(): Promise<void> {
-    await this.#pause(BATCH_DELAY_MS)
-    for (;;) {
-      if (isLoss(this.#unreported)) {
-        // This loss report is sent alone, so that a receiver that rejects it does not reject other events with it.
-        const loss = this.#unreported
-        this.#unreported = NO_LOSS
-        if (!(await this.#send([this.#report(loss)]))) return
-      }
-      if (this.#queue.length === 0) break
-      if (!(await this.#send(this.#takeBatch()))) return
+  /** Takes a batch of another member. */
+  async adopt(batch: Batch, member: WebhookMember): Promise<Offer> {
+    if (this.#limit?.mayAdopt !== true) return 'none'
+    if (batch.events.length > 0) {
+      const committed = this.backlog.adopt(batch)
+      this.#limit.changed()
+      if (this.receiver === undefined) this.backlog.unconfiguredSinceMs = member.timeline.now()
+      this.#unawaitedCount = 0
+      this.#send()
+      await committed
     }
-    this.#isOverflowLogged = false
+    return this.receiver === undefined ? 'store' : 'deliver'
   }
 
-  #takeBatch(): readonly Entry[] {
+  start(member: WebhookMember): void {
+    this.#member = member
+    this.#limit = new BacklogLimit(this.name, this.backlog, member.diskShare, this.#ports.room)
+    this.#limit.changed()
+    this.backlog.open()
+    if (this.receiver === undefined) this.backlog.unconfiguredSinceMs ??= member.timeline.now()
+    else this.backlog.unconfiguredSinceMs = undefined
+    this.#send()
+  }
+
+  /** Sends for at most `STOP_MS`, or until a batch cannot leave. Returns undefined if nothing is being sent. */
+  stop(): Promise<void> | undefined {
+    if (this.#phase !== 'running') return undefined
+    this.#phase = 'stopping'
+    this.#wake()
+    if (this.#sending === undefined) return void this.#close()
+    return within(this.#ports.clock, STOP_MS, this.#sending).then(() => this.#close())
+  }
+
+  #close(): void {
+    const { count } = this.backlog
+    this.#phase = 'stopped'
+    this.backlog.close()
+    this.receiver?.close()
+    if (count > 0)
+      this.#ports.logger.info('undelivered webhook events stay on disk until the next start or a failover', {
+        event: 'webhook.backlog-kept',
+        webhook: this.name,
+        count,
+      })
+  }
+
+  get #hasWork(): boolean {
+    return this.backlog.count > 0 || (this.#mayReport && this.backlog.hasUnreportedLoss)
+  }
+
+  #send(): void {
+    const member = this.#member
+    if (this.#sending === undefined && member !== undefined && this.#hasWork)
+      this.#sending = this.#sendAll(member)
+  }
+
+  async #sendAll(member: WebhookMember): Promise<void> {
+    this.#mayReport = true
+    let delayMs = BATCH_DELAY_MS
+    do {
+      await this.#pause(delayMs)
+      const hasProgressed = await this.#sendBatch(member).catch((error: unknown) => this.#failRead(error))
+      if (this.#phase === 'stopped' || (this.#phase === 'stopping' && !hasProgressed)) return
+      this.#limit?.changed()
+      if (hasProgressed) delayMs = this.backlog.isBatchDue ? 0 : BATCH_DELAY_MS
+      else delayMs = Math.min(CHECK_INTERVAL_MS, this.receiver?.delayMs || Infinity)
+    } while (this.#hasWork)
+    this.#sending = this.#taker = undefined
+    this.#logged.clear()
+  }
+
+  /** Returns false if the first batch cannot leave yet. */
+  async #sendBatch(member: WebhookMember): Promise<boolean> {
+    const { backlog, receiver } = this
     const { bytes: lowered, untilMs } = this.#loweredLimit
     const bytesMax = this.#ports.clock.now() < untilMs ? lowered : limits.webhookBatchBytesMax
-    const [batch = []] = batches(
-      this.#queue,
-      limits.webhookBatchEventsMax,
-      bytesMax,
-      ({ event }) => event.bytes,
-    )
-    for (const { event } of this.#queue.splice(0, batch.length)) this.#queuedBytes -= event.bytes
-    if (this.#overflow > 0) this.#enqueue(this.#report({ count: this.#overflow, isEstimate: false }))
-    this.#overflow = 0
-    return batch
+    const batch = await backlog.next(bytesMax, this.#mayReport)
+    if (batch === undefined || this.#phase === 'stopped') return true
+    if (this.#mustMove(member) && (await this.#move(batch, member))) {
+      backlog.remove()
+      return true
+    }
+    return receiver === undefined ? this.#discardIfDue(batch, member) : this.#post(batch, receiver)
   }
 
-  #report(loss: Loss): Entry {
-    return { event: this.#options.lossEvent(loss), loss }
+  /** A leaving member sends a short backlog itself, so that its events after a restart cannot overtake it. */
+  #mustMove(member: WebhookMember): boolean {
+    const { backlog, receiver } = this
+    if (receiver === undefined) return true
+    if (!member.isMigrating()) this.#taker = undefined
+    return member.isMigrating() && (this.#taker !== undefined || receiver.isFailing || backlog.exceedsBatch)
   }
 
-  #enqueue(entry: Entry): void {
-    this.#queue.push(entry)
-    this.#queuedBytes += entry.event.bytes
+  async #move(batch: Batch, member: WebhookMember): Promise<boolean> {
+    const { clock, logger, transfer } = this.#ports
+    if (this.#taker === undefined) {
+      const isMigrating = member.isMigrating()
+      if (clock.now() - this.#searchedAtMs < (isMigrating ? CHECK_INTERVAL_MS : SEARCH_INTERVAL_MS))
+        return false
+      this.#searchedAtMs = clock.now()
+      this.#taker = await transfer.findTaker(this.name, member.peers(), isMigrating)
+      if (this.#taker === undefined) return false
+      logger.info('moving webhook events to another member', {
+        event: 'webhook.backlog-moving',
+        webhook: this.name,
+        to: this.#taker,
+        count: this.backlog.count,
+      })
+    }
+    const isTaken = await transfer.give(this.#taker, this.name, batch)
+    if (!isTaken) this.#taker = undefined
+    return isTaken
   }
 
-  /** Delivers, splits or drops one batch. Returns false if shutdown interrupted it; the batch then stays in `#inFlight`. */
-  async #send(batch: readonly Entry[]): Promise<boolean> {
+  async #post(batch: Batch, receiver: WebhookReceiver): Promise<boolean> {
+    const { backlog, stats } = this
     const { clock, logger } = this.#ports
-    this.#inFlight = batch
-    const status = await this.#post(batch)
-    if (status === undefined || this.#state === 'closed') return false
-    this.#inFlight = []
-    if (!REJECTED.includes(status)) {
-      this.stats.sent += batch.length
-    } else if (status === TOO_LARGE && batch.length > 1) {
-      const bytes = batch.reduce((total, { event }) => total + event.bytes, 0)
-      this.#loweredLimit = { bytes: bytes / 2, untilMs: clock.now() + LOWERED_LIMIT_MS }
-      this.#queue.unshift(...batch)
-      this.#queuedBytes += bytes
+    const outcome = receiver.delayMs > 0 ? 'failed' : await receiver.post(batch)
+    if (outcome === 'failed') return false
+    const eventCount = eventCountOf(batch)
+    this.#mayReport = eventCount > 0
+    if (outcome === 'accepted') {
+      stats.sent += batch.events.length
+      backlog.remove()
+    } else if (outcome === TOO_LARGE && batch.events.length > 1) {
+      this.#loweredLimit = { bytes: backlog.split(), untilMs: clock.now() + LOWERED_LIMIT_MS }
     } else {
-      this.#unreported = lossOf(batch, this.#unreported)
-      const dropped = eventCount(batch)
-      this.stats.dropped += dropped
-      if (dropped > 0)
+      stats.dropped += eventCount
+      backlog.reject()
+      if (eventCount > 0)
         logger.warn('webhook receiver rejected events; they are dropped', {
           event: 'webhook.rejected',
           webhook: this.name,
-          error: `answered with HTTP ${status}`,
-          dropped,
+          error: `answered with HTTP ${outcome}`,
+          dropped: eventCount,
         })
     }
     return true
   }
 
-  /** Retries until the receiver accepts or rejects the batch, and returns that status. Returns undefined if shutdown ends the attempts. */
-  async #post(batch: readonly Entry[]): Promise<number | undefined> {
-    const { clock, random, logger, caller } = this.#ports
-    const { cluster, name: webhook } = this.#options
-    const id = `msg_${Buffer.from(random.bytes(16)).toString('hex')}`
-    const body = Buffer.from(JSON.stringify({ cluster, events: batch.map(({ event }) => event) }))
-    for (;;) {
-      const headers = signatureHeaders(this.#key, id, clock.wallNow(), body)
-      const outcome = await caller.post(body, headers).catch(errorMessage)
-      if (this.#state === 'closed') return undefined // `close` aborted the request and has counted its events as lost
-      const isAccepted = typeof outcome === 'number' && outcome >= 200 && outcome < 300
-      if (!isAccepted) this.stats.failures++
-      if (typeof outcome === 'number' && (isAccepted || REJECTED.includes(outcome))) {
-        this.#backoff.reset()
-        if (this.#isFailing)
-          logger.info('webhook receiver has recovered', { event: 'webhook.recovered', webhook })
-        this.#isFailing = false
-        return outcome
-      }
-      if (!this.#isFailing)
-        logger.warn('webhook request failed; events are queued and retried', {
-          event: 'webhook.request-failed',
-          webhook,
-          error: typeof outcome === 'number' ? `answered with HTTP ${outcome}` : outcome,
-        })
-      this.#isFailing = true
-      if (this.#state !== 'open') return undefined
-      await this.#pause(this.#backoff.next())
+  /** Deletes a batch of a webhook that no member has, unless the webhook may still return. */
+  #discardIfDue(batch: Batch, { timeline }: WebhookMember): boolean {
+    const unconfiguredMs = timeline.now() - (this.backlog.unconfiguredSinceMs ?? Infinity)
+    if (unconfiguredMs < UNCONFIGURED_MS_MAX && !this.#ports.room.isDiskDepleted) {
+      this.#warnOnce(
+        'this node holds events of a webhook that no reachable node has; configure it again within a day, or they are deleted',
+        { event: 'webhook.unconfigured' },
+      )
+      return false
     }
+    this.#warnOnce('deleting the events of a webhook that no node has', { event: 'webhook.backlog-deleted' })
+    this.stats.dropped += eventCountOf(batch)
+    this.backlog.remove()
+    return true
+  }
+
+  #failRead(error: unknown): false {
+    if (this.#phase === 'running')
+      this.#warnOnce(`cannot read webhook events; retrying: ${errorMessage(error)}`, {
+        event: 'webhook.read-failed',
+      })
+    return false
+  }
+
+  #warnOnce(message: string, { event }: LogEventFields): void {
+    if (this.#logged.has(event)) return
+    this.#logged.add(event)
+    this.#ports.logger.warn(message, { event, webhook: this.name, count: this.backlog.count })
   }
 
   /** Waits for `ms`. Shutdown ends or skips the wait. */
   async #pause(ms: number): Promise<void> {
-    if (this.#state !== 'open') return
+    if (this.#phase !== 'running' || ms === 0) return
     await within(this.#ports.clock, ms, new Promise<void>(resolve => (this.#wake = resolve)))
   }
 }
 
-export function isLoss({ count, isEstimate }: Loss): boolean {
-  return count > 0 || isEstimate
-}
-
-function sum(a: Loss, b: Loss): Loss {
-  return { count: a.count + b.count, isEstimate: a.isEstimate || b.isEstimate }
-}
-
-/** Returns `before` plus the loss of `entries`. An `events.dropped` entry counts as the events that it reports. */
-function lossOf(entries: readonly Entry[], before: Loss): Loss {
-  let loss = sum(before, { count: eventCount(entries), isEstimate: false })
-  for (const entry of entries) if (entry.loss !== undefined) loss = sum(loss, entry.loss)
-  return loss
-}
-
-/** Counts the entries that are not loss reports. */
-function eventCount(entries: readonly Entry[]): number {
-  return entries.filter(({ loss }) => loss === undefined).length
+function eventCountOf({ events }: Batch): number {
+  return events.filter(event => !isLossReport(event)).length
 }

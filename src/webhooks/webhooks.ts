@@ -1,20 +1,25 @@
 import type { BasePorts } from '../../core/ports/base-ports.ts'
 import { readCaFile } from '../auth/http-caller.ts'
 import { limits } from '../../core/limits.ts'
+import type { MemberRequests } from '../../core/ports/member-requests.ts'
 import type { ClientEvent } from '../../core/ports/operator/client-events.ts'
-import type { Clock } from '../../core/ports/clock.ts'
 import type { NoteFile } from '../../core/ports/note-file.ts'
 import type { NodeEvents, WebhookEvent } from '../../core/ports/operator/node-events.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
+import type { Acceptance } from '../../core/ports/routing.ts'
+import type { WebhookBacklogs, WebhookMember } from '../../core/ports/webhooks.ts'
 import type { Publication } from '../../core/publication.ts'
 import { levelsMatch } from '../../core/topic.ts'
-import { clientEventView, messageView, type EventFields } from './event-views.ts'
-import { LossRecord } from './loss-record.ts'
+import { BacklogTransfer, type Offer } from './backlog-transfer.ts'
+import { clientEventView, type EventFields } from './event-views.ts'
+import { readLossFile } from './loss-file.ts'
+import { EventEncoder, type Batch, type StoredEvent } from './stored-events.ts'
 import { WebhookCaller } from './webhook-caller.ts'
-import { WebhookTarget, type Loss, type QueuedEvent } from './webhook-target.ts'
-import { metricBuilders } from '../../core/metric-builders.ts'
+import { webhookMetrics } from './webhook-metrics.ts'
+import { WebhookReceiver, type Caller } from './webhook-receiver.ts'
+import { WebhookTarget, type TargetPorts } from './webhook-target.ts'
 
-interface WebhookConfig {
+export interface WebhookConfig {
   readonly name: string
   readonly url: string
   readonly events: readonly WebhookEvent[]
@@ -28,133 +33,153 @@ interface WebhooksOptions {
   readonly cluster: string
   readonly webhooks: readonly WebhookConfig[]
   /** The PEM file of an additional trusted CA. */
-  readonly caFile: string | undefined
+  readonly caFile?: string | undefined
 }
 
-interface WebhooksPorts extends BasePorts {
-  /** Persists the number of undelivered events across restarts; see `LossRecord`. */
-  readonly lossFile: NoteFile
+export interface WebhooksPorts extends BasePorts, Pick<TargetPorts, 'journal' | 'room'> {
+  readonly requests: MemberRequests
+  /** See `readLossFile`. */
+  readonly lossFile?: NoteFile
+  /** Default: a `WebhookCaller`. */
+  readonly callerOf?: ((url: string) => Caller) | undefined
 }
 
-interface Receiver extends Pick<WebhookConfig, 'events'> {
+interface Subscription extends Pick<WebhookConfig, 'events'> {
   readonly target: WebhookTarget
-  readonly caller: WebhookCaller
   /** The levels of each topic filter; none unless the webhook gets `message.published`. */
   readonly filters: readonly (readonly string[])[]
 }
 
-/** Estimated size of an event without its strings and payload. */
-const EVENT_BYTES = 300
-
-/** Sends the events of this node to the configured HTTP receivers. */
-export class Webhooks implements NodeEvents {
+/** Passes the events of this member to the configured webhooks, and holds the backlogs of webhooks that only other nodes have. */
+export class Webhooks implements NodeEvents, WebhookBacklogs {
   readonly published: NodeEvents['published']
-  readonly #options: WebhooksOptions
-  readonly #clock: Clock
-  readonly #receivers: readonly Receiver[]
-  readonly #lossRecord: LossRecord
+  /** Carries the broker's requests between members. */
+  readonly otherRequests: MemberRequests
+  readonly #caFile: string | undefined
+  readonly #ports: WebhooksPorts & TargetPorts
+  readonly #subscriptions: readonly Subscription[]
+  readonly #targets = new Map<string, WebhookTarget>()
   /** Cache of the targets whose filters match a topic. */
   readonly #byTopic = new Map<string, readonly WebhookTarget[]>()
+  /** Set from `start` until `stop`. */
+  #member: WebhookMember | undefined
+  #hasLossFile = false
 
-  constructor(options: WebhooksOptions, ports: WebhooksPorts) {
-    this.#options = options
-    this.#clock = ports.clock
-    const { cluster } = options
-    const lossEvent = ({ count, isEstimate }: Loss): QueuedEvent =>
-      this.#event('events.dropped', EVENT_BYTES, () => ({ count, ...(isEstimate && { estimated: true }) }))
-    this.#receivers = options.webhooks.map(({ name, url, secret, events, topics }) => {
-      const caller = new WebhookCaller(url, ports.clock)
-      const target = new WebhookTarget({ name, secret, cluster, lossEvent }, { ...ports, caller })
+  constructor({ nodeId, cluster, webhooks, caFile }: WebhooksOptions, ports: WebhooksPorts) {
+    const { clock, requests, callerOf = url => new WebhookCaller(url, clock) } = ports
+    const transfer = new BacklogTransfer(requests, (name, batch) => this.#adopt(name, batch))
+    this.otherRequests = transfer.otherRequests
+    this.#caFile = caFile
+    this.#ports = { ...ports, transfer, encoder: new EventEncoder(nodeId, clock) }
+    this.#subscriptions = webhooks.map(({ name, url, secret, events, topics }) => {
+      const target = this.#addTarget(
+        name,
+        new WebhookReceiver({ name, secret, cluster }, callerOf(url), ports),
+      )
       const filters = events.includes('message.published') ? topics.map(filter => filter.split('/')) : []
-      return { target, caller, events, filters }
+      return { target, events, filters }
     })
-    if (this.#receivers.some(({ filters }) => filters.length > 0))
-      this.published = publication => this.#messagePublished(publication)
-    const targets = this.#receivers.map(({ target }) => target)
-    this.#lossRecord = new LossRecord(targets, ports.lossFile, ports.logger)
+    if (this.#subscriptions.some(({ filters }) => filters.length > 0))
+      this.published = (publication, acceptance) => this.#messagePublished(publication, acceptance)
   }
 
-  /** Reads the CA file, and reports the events that the previous process lost. Call it before the first event. */
-  async open(): Promise<void> {
-    const apply = await this.reload()
-    apply()
-    await this.#lossRecord.open(this.#clock)
-  }
-
-  /** Reads the CA file again, and returns a function that puts it into effect. Rejects with AUTH_FILE_INVALID. */
+  /** Reads the CA file, and returns a function that puts it into effect. Rejects with AUTH_FILE_INVALID. */
   async reload(): Promise<() => void> {
-    const ca = await readCaFile(this.#options.caFile)
+    const ca = await readCaFile(this.#caFile)
     return () => {
-      for (const { caller } of this.#receivers) caller.trust(ca)
+      for (const { receiver } of this.#targets.values()) receiver?.caller.trust(ca)
     }
   }
 
-  get metrics(): readonly Metric[] {
-    const { counter, gauge } = metricBuilders('webhook_')
-    return this.#receivers.flatMap(({ target }) => {
-      const { stats } = target
-      const labels = { webhook: target.name }
-      return [
-        counter('events_sent', 'Events delivered to the webhook receiver.', () => stats.sent, labels),
-        counter('events_dropped', 'Events dropped without being delivered.', () => stats.dropped, labels),
-        counter('failures', 'Webhook requests that failed or were rejected.', () => stats.failures, labels),
-        gauge('events_waiting', 'Events queued for the webhook.', () => target.queuedCount, labels),
-      ]
-    })
+  async restore(): Promise<void> {
+    const { journal, lossFile } = this.#ports
+    for (const name of await journal.names())
+      await (this.#targets.get(name) ?? this.#addTarget(name)).backlog.restore()
+    const losses = lossFile && (await readLossFile(lossFile))
+    for (const [name, loss] of losses ?? []) this.#targets.get(name)?.backlog.addLoss(loss)
+    this.#hasLossFile = losses !== undefined
+  }
+
+  start(member: WebhookMember): void {
+    const { journal, lossFile } = this.#ports
+    this.#member = member
+    for (const target of this.#targets.values()) target.start(member)
+    // If the file stays, the next start reports its losses again.
+    if (this.#hasLossFile)
+      void journal.whenCommitted().then(() => lossFile?.write(undefined).catch(() => undefined))
+  }
+
+  stop(): Promise<unknown> | undefined {
+    this.#member = undefined
+    const stopping = [...this.#targets.values()].flatMap(target => target.stop() ?? [])
+    return stopping.length === 0 ? undefined : Promise.all(stopping)
+  }
+
+  get awaited(): readonly string[] {
+    return [...this.#targets.values()].filter(({ isAwaited }) => isAwaited).map(({ name }) => name)
+  }
+
+  metrics(): readonly Metric[] {
+    return [...this.#targets.values()].flatMap(webhookMetrics)
+  }
+
+  refuses(topic: string): boolean {
+    return this.#targetsOfTopic(topic).some(({ refusesPublishers }) => refusesPublishers)
   }
 
   record(event: ClientEvent): void {
-    if (this.#receivers.length === 0) return
+    if (this.#subscriptions.length === 0) return
     const view = clientEventView(event)
-    if (view !== undefined) this.#send(...view)
+    if (view !== undefined) this.#offer(...view)
   }
 
   nodeChanged(event: 'node.joined' | 'node.left', nodeId: string): void {
-    this.#send(event, { member: nodeId })
+    this.#offer(event, { member: nodeId })
   }
 
-  /** Flushes the queues within a bounded time, then saves the number of undelivered events. */
-  async close(): Promise<void> {
-    await Promise.all(this.#receivers.map(({ target }) => target.close()))
-    await this.#lossRecord.close()
+  #offer(event: WebhookEvent, fields: EventFields): void {
+    let stored: StoredEvent | undefined
+    for (const { target, events } of this.#subscriptions) {
+      if (!events.includes(event)) continue
+      stored ??= this.#ports.encoder.event(event, fields)
+      if (event === 'client.refused') target.offerRefusal(stored)
+      else target.offer(stored)
+    }
   }
 
-  #send(event: WebhookEvent, fields: EventFields): void {
-    for (const { target, events } of this.#receivers)
-      if (events.includes(event))
-        target.offer(() => this.#event(event, EVENT_BYTES + textLength(fields), () => fields))
+  #messagePublished(publication: Publication, acceptance: Acceptance | undefined): void {
+    let stored: StoredEvent | undefined
+    for (const target of this.#targetsOfTopic(publication.topic))
+      target.offer((stored ??= this.#ports.encoder.message(publication)), acceptance)
   }
 
-  #messagePublished({ topic, payload, qos, retain, publisher }: Publication): void {
-    for (const target of this.#targetsOfTopic(topic))
-      target.offer(() => {
-        // Copies the payload, which at QoS 0 may be a view that is valid only during this call.
-        const message = { topic, payload: Buffer.from(payload), qos, retain, publisher }
-        const bytes = EVENT_BYTES + topic.length + publisher.length + payload.length
-        return this.#event('message.published', bytes, () => messageView(message))
-      })
+  async #adopt(name: string, batch: Batch): Promise<Offer> {
+    const member = this.#member
+    if (member === undefined || member.isMigrating()) return 'none'
+    let target = this.#targets.get(name)
+    if (target === undefined) {
+      if (batch.events.length === 0) return 'store'
+      target = this.#addTarget(name)
+      target.start(member)
+    }
+    return target.adopt(batch, member)
   }
 
-  #event(event: WebhookEvent | 'events.dropped', bytes: number, fields: () => EventFields): QueuedEvent {
-    const atMs = Math.floor(this.#clock.wallNow())
-    return { bytes, toJSON: () => ({ event, atMs, nodeId: this.#options.nodeId, ...fields() }) }
+  #addTarget(name: string, receiver?: WebhookReceiver): WebhookTarget {
+    const target = new WebhookTarget(name, receiver, this.#ports)
+    this.#targets.set(name, target)
+    return target
   }
 
   #targetsOfTopic(topic: string): readonly WebhookTarget[] {
     const known = this.#byTopic.get(topic)
     if (known !== undefined) return known
     const levels = topic.split('/')
-    const found = this.#receivers
+    const found = this.#subscriptions
       .filter(({ filters }) => filters.some(filter => levelsMatch(filter, levels)))
       .map(({ target }) => target)
     if (this.#byTopic.size >= limits.topicCacheEntriesMax) this.#byTopic.clear()
     if (topic.length <= limits.cachedTopicLengthMax) this.#byTopic.set(topic, found)
     return found
   }
-}
-
-function textLength(fields: EventFields): number {
-  let length = 0
-  for (const value of Object.values(fields)) if (typeof value === 'string') length += value.length
-  return length
 }

@@ -13,8 +13,14 @@ import { errorCodes } from '../../core/errors.ts'
 import { logEvents } from '../support/log-events.ts'
 import { describedMetrics } from '../support/metrics-document.ts'
 
-/** Events whose condition cannot occur any more, because it needs a member older than 0.6.0. Their ids must not be reused. */
-const RETIRED_EVENTS = ['connector.awaiting-upgrade', 'node.waiting-for-failover', 'replica.newer']
+/** Events whose condition cannot occur any more. Their ids must not be reused. */
+const RETIRED_EVENTS = [
+  'connector.awaiting-upgrade',
+  'node.waiting-for-failover',
+  'replica.newer',
+  'webhook.lost-at-shutdown',
+  'webhook.lost-in-crash',
+]
 
 export interface Surface {
   readonly promises: readonly string[]

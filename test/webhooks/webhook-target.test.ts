@@ -1,203 +1,368 @@
 import assert from 'node:assert/strict'
+import { DiskShare, PAUSE_AT_SHARE_MS } from '../../core/disk-share.ts'
+import { rowsUnder } from '../../core/key-ranges.ts'
+import { limits } from '../../core/limits.ts'
+import type { Acceptance } from '../../core/ports/routing.ts'
+import type { Publication } from '../../core/publication.ts'
+import { MemoryStore } from '../../sim/ports/memory-store.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import { limits } from '../../core/limits.ts'
-import { WebhookTarget, type QueuedEvent } from '../../src/webhooks/webhook-target.ts'
+import { microtaskDrainer } from '../../sim/world/ambient.ts'
+import { detachFromRevisions } from '../../src/data-tools/stored-sessions.ts'
+import { JournalWriter } from '../../src/storage/journal-writer.ts'
+import { StoreWebhookJournal, WEBHOOKS_PREFIX } from '../../src/storage/store-webhook-journal.ts'
+import { UNCONFIGURED_MS_MAX } from '../../src/webhooks/webhook-target.ts'
+import { Webhooks } from '../../src/webhooks/webhooks.ts'
 import { silentLogger } from '../support/silent-logger.ts'
+import { FakeReceiver, numberedTopics, webhookMetric } from './fake-receiver.ts'
 
 const HOUR_MS = 3_600_000
+const MIB = 1024 * 1024
 
-describe('WebhookTarget', () => {
+describe('a webhook', () => {
   let clock: VirtualClock
-  let target: WebhookTarget
-  /** The receiver's HTTP status, or a function of the event names that returns it; undefined if unreachable. */
-  let status: number | undefined | ((names: readonly string[]) => number | Promise<number>)
-  let requests: { readonly id: string | undefined; readonly events: readonly unknown[] }[]
-  let lines: string[]
+  let store: MemoryStore
+  let receiver: FakeReceiver
+  let webhooks: Webhooks
+  let diskShare: DiskShare
+  let pausedCount: number
+  let room: { isFull: boolean; isDiskDepleted: boolean }
+  let lossText: string | undefined
+  let logged: unknown[]
+  let rowsRead: number
+  let random: SeededRandom
 
-  beforeEach(() => {
-    clock = new VirtualClock()
-    status = 200
-    requests = []
-    lines = []
-    const log = (message: string): void => void lines.push(message)
-    target = new WebhookTarget(
+  /** Starts a process on the store. */
+  async function start(names = ['crm']): Promise<void> {
+    const log = (_message: string, fields?: object): void =>
+      void logged.push((fields as { event: string }).event)
+    const recovery = { recover: () => Promise.resolve(false), lossCount: 0 }
+    const journal = new StoreWebhookJournal(new JournalWriter(store, recovery))
+    const readRows = journal.readRows.bind(journal)
+    journal.readRows = async function* (...range) {
+      for await (const row of readRows(...range)) {
+        rowsRead++
+        yield row
+      }
+    }
+    diskShare = new DiskShare(clock)
+    const events = ['message.published' as const]
+    const configs = names.map(name => ({ name, url: '', secret: 'some secret text', events, topics: ['#'] }))
+    webhooks = new Webhooks(
+      { nodeId: 'node-0', cluster: 'test', webhooks: configs },
       {
-        name: 'crm',
-        secret: 'some secret text',
-        cluster: 'test',
-        lossEvent: ({ count }) => event(`${count} dropped`),
+        clock,
+        random,
+        logger: { ...silentLogger, info: log, warn: log },
+        journal,
+        room,
+        requests: { ask: () => Promise.reject(new Error('no peers')), serve: () => undefined },
+        lossFile: { read: async () => lossText, write: async text => void (lossText = text) },
+        callerOf: () => receiver,
       },
-      {
-        ...{ clock, random: new SeededRandom(1), logger: { ...silentLogger, info: log, warn: log } },
-        caller: {
-          close: () => undefined,
-          post: (body, headers) => {
-            const { events } = JSON.parse(body.toString()) as { events: { name: string }[] }
-            requests.push({ id: headers['webhook-id'], events })
-            if (typeof status === 'function') return Promise.resolve(status(events.map(({ name }) => name)))
-            return status === undefined
-              ? Promise.reject(new Error('cannot be reached'))
-              : Promise.resolve(status)
-          },
-        },
-      },
+    )
+    await Promise.all([webhooks.restore(), clock.advance(100)])
+    webhooks.start({
+      timeline: clock,
+      diskShare,
+      isMigrating: () => false,
+      peers: () => [],
+    })
+  }
+
+  async function stop(): Promise<void> {
+    await Promise.all([webhooks.stop(), clock.advance(3000)])
+    diskShare.stop()
+  }
+
+  beforeEach(async () => {
+    clock = new VirtualClock(microtaskDrainer())
+    store = new MemoryStore({ clock })
+    random = new SeededRandom(1)
+    receiver = new FakeReceiver()
+    pausedCount = 0
+    room = { isFull: false, isDiskDepleted: false }
+    lossText = undefined
+    logged = []
+    rowsRead = 0
+    await start()
+  })
+
+  function publish(topics: readonly string[], payload = Buffer.from('x'), isAcknowledged = false): void {
+    const acceptance = isAcknowledged
+      ? ({
+          requireCommitted: () => undefined,
+          hold: () => pausedCount++,
+          releaseHold: () => pausedCount--,
+        } as unknown as Acceptance)
+      : undefined
+    for (const topic of topics)
+      webhooks.published?.(
+        { topic, payload, qos: 0, retain: false, publisher: 'a' } as unknown as Publication,
+        acceptance,
+      )
+  }
+
+  const metric = (name: string): number | undefined => webhookMetric(webhooks, name)
+
+  async function storedKeys(): Promise<string[]> {
+    const keys: string[] = []
+    for await (const [key] of rowsUnder(store, WEBHOOKS_PREFIX)) keys.push(key)
+    return keys
+  }
+
+  it('batches events that arrive together', async () => {
+    publish(['a'])
+    await clock.advance(100)
+    publish(['b'])
+    await clock.advance(1000)
+    publish(['c'])
+    await clock.advance(1000)
+    assert.deepEqual(
+      receiver.requests.map(({ events }) => events.map(({ topic }) => topic)),
+      [['a', 'b'], ['c']],
+    )
+    assert.deepEqual(
+      [metric('events_sent_total'), metric('events_waiting'), metric('backlog_bytes')],
+      [3, 0, 0],
     )
   })
 
-  const event = (name: string, bytes = 100): QueuedEvent => ({ bytes, toJSON: () => ({ name }) })
-  const offer = (name: string, bytes?: number): void => target.offer(() => event(name, bytes))
-  const names = (index: number) => requests[index]?.events.map(each => (each as { name: string }).name)
-
-  it('batches events that arrive together', async () => {
-    offer('a')
-    offer('b')
+  it('sends payloads with line breaks and binary payloads unchanged', async () => {
+    publish(['a\nb'], Buffer.from('\n"two\nlines"'))
+    publish(['binary'], Buffer.of(0xff, 0x0a))
+    publish(['empty'], Buffer.of())
     await clock.advance(1000)
-    offer('c')
-    await clock.advance(1000)
-    assert.deepEqual([names(0), names(1), requests.length], [['a', 'b'], ['c'], 2])
-    assert.deepEqual(target.stats, { sent: 3, dropped: 0, failures: 0 })
+    assert.deepEqual(
+      receiver.accepted.map(({ topic, payload }) => [topic, payload]),
+      [
+        ['a\nb', '\n"two\nlines"'],
+        ['binary', '/wo='],
+        ['empty', ''],
+      ],
+    )
   })
 
   it('retries a batch under the same id, in order, with a backoff of up to a minute', async () => {
-    status = undefined
-    offer('a')
+    receiver.status = undefined
+    publish(['a'])
     await clock.advance(HOUR_MS)
+    const { requests } = receiver
     assert.ok(requests.length >= 60 && requests.length <= 130, String(requests.length))
     assert.equal(new Set(requests.map(({ id }) => id)).size, 1)
-    offer('b')
-    status = 200
-    await clock.advance(60_000)
-    assert.deepEqual([names(requests.length - 2), names(requests.length - 1)], [['a'], ['b']])
-    assert.deepEqual(
-      lines.map(line => /request failed|recovered/.exec(line)?.[0]),
-      ['request failed', 'recovered'],
-    )
+    publish(['b'])
+    receiver.status = 200
+    await clock.advance(61_000)
+    assert.deepEqual(receiver.summary, ['a', 'b'])
+    assert.deepEqual(logged, ['webhook.request-failed', 'webhook.recovered'])
   })
 
-  it('bounds the queue while the receiver is down, and reports how many events were dropped', async () => {
-    status = 503
-    offer('first')
+  for (const [value, delayMs] of [
+    ['90', 90_000],
+    ['99999999', HOUR_MS],
+  ] as const)
+    it(`waits ${delayMs} ms after Retry-After: ${value}`, async () => {
+      receiver.status = 429
+      receiver.headers = { 'retry-after': value }
+      publish(['a'])
+      await clock.advance(delayMs)
+      assert.equal(receiver.requests.length, 1)
+      receiver.status = 200
+      await clock.advance(1000)
+      assert.deepEqual(receiver.summary, ['a'])
+    })
+
+  it('keeps a long backlog through an outage and a restart, without reading it at the start', async () => {
+    receiver.status = 503
+    const topics = numberedTopics(12_000)
+    publish(topics, Buffer.alloc(1500, 'x'), true)
     await clock.advance(1000)
-    let made = 0
-    for (let i = 0; i < limits.webhookEventsMax * 3; i++)
-      target.offer(() => {
-        made++
-        return event(`${i}`)
-      })
-    assert.equal(made, limits.webhookEventsMax)
-    assert.equal(target.queuedCount, limits.webhookEventsMax)
-    assert.equal(target.stats.dropped, limits.webhookEventsMax * 2)
-    assert.equal(lines.filter(line => line.includes('queue is full')).length, 1)
-    status = 200
-    do await clock.advance(60_000)
-    while (target.stats.sent < limits.webhookEventsMax + 2)
-    const all = requests.filter(({ id }, index) => requests.findIndex(other => other.id === id) === index)
-    const got = all.flatMap(({ events }) => events as { name: string }[]).map(({ name }) => name)
-    assert.equal(got.length, limits.webhookEventsMax + 2)
-    assert.equal(got.at(-1), `${limits.webhookEventsMax * 2} dropped`)
-    assert.ok(all.every(({ events }) => events.length <= limits.webhookBatchEventsMax))
+    await stop()
+    rowsRead = 0
+    await start()
+    assert.ok(rowsRead < topics.length / 10, String(rowsRead))
+    assert.equal(metric('events_waiting'), topics.length)
+    receiver.status = 200
+    await clock.advance(60_000)
+    assert.deepEqual(receiver.summary, topics)
+    assert.ok(receiver.requests.every(({ events }) => events.length <= limits.webhookBatchEventsMax))
+    assert.deepEqual(await storedKeys(), [`${WEBHOOKS_PREFIX}crm/state`])
+  }).timeout(20_000)
+
+  it('repeats an unanswered request after a restart with the same id and events', async () => {
+    receiver.status = () => new Promise(() => undefined)
+    publish(['a', 'b'])
+    await clock.advance(1000)
+    publish(['c'])
+    await stop()
+    receiver.status = 200
+    await start()
+    await clock.advance(1000)
+    assert.deepEqual(receiver.requests[1], receiver.requests[0])
+    assert.deepEqual(receiver.summary, ['a', 'b', 'c'])
   })
 
-  it('bounds the queue in bytes', async () => {
-    status = 503
-    for (let i = 0; i < 100; i++) offer('large', 1024 * 1024)
-    assert.equal(target.queuedCount, limits.webhookBytesMax / 1024 / 1024)
+  it('drops unacknowledged events at its share of the disk, and reports them in their place, also after a restart', async () => {
+    receiver.status = 503
+    diskShare.spareBytes = 60 * MIB
+    const topics = numberedTopics(25)
+    publish(topics, Buffer.alloc(MIB, 'x'))
+    assert.equal(metric('events_dropped_total'), 5)
+    assert.deepEqual(logged, ['webhook.queue-full'])
+    await stop()
+    await start()
+    receiver.status = 200
+    await clock.advance(10_000)
+    publish(['later'])
+    await clock.advance(1000)
+    assert.deepEqual(receiver.summary, [...topics.slice(0, 20), '5 dropped', 'later'])
+  }).timeout(20_000)
+
+  it('pauses publishers at its share, and releases them when the receiver has made room', async () => {
+    diskShare.spareBytes = 0
+    const topics = numberedTopics(18)
+    publish(topics, Buffer.alloc(MIB, 'x'), true)
+    assert.equal(pausedCount, 2)
+    await clock.advance(300)
+    assert.deepEqual([pausedCount, receiver.summary], [0, topics])
   })
 
-  /** Makes the receiver accept the batches for which `judge` returns 200. Returns the names of the accepted events. */
-  const accept = (judge: (names: readonly string[]) => number): string[] => {
-    const accepted: string[] = []
-    status = batch => {
-      if (judge(batch) === 200) accepted.push(...batch)
-      return judge(batch)
-    }
-    return accepted
-  }
-
-  /** Advances the clock until the queue is empty, for at most 100 s. A single `advance` runs too few microtasks for all requests. */
-  const settle = async (): Promise<void> => {
-    for (let i = 0; i < 100 && target.undelivered.count > 0; i++) await clock.advance(1000)
-  }
+  it('refuses publishers after a futile pause, and bounds the events that cannot be refused', async () => {
+    receiver.status = 503
+    room.isDiskDepleted = true
+    publish(numberedTopics(5), Buffer.alloc(MIB, 'x'), true)
+    assert.deepEqual([pausedCount, webhooks.refuses('a')], [1, false])
+    await clock.advance(PAUSE_AT_SHARE_MS + 1000)
+    assert.deepEqual([pausedCount, webhooks.refuses('a'), webhooks.refuses('$other')], [0, true, false])
+    publish(numberedTopics(30), Buffer.alloc(MIB, 'x'), true)
+    assert.deepEqual([metric('events_waiting'), metric('events_dropped_total')], [20, 15])
+  })
 
   for (const rejection of [400, 413, 422])
     it(`drops an event rejected with ${rejection}, and logs and reports the loss`, async () => {
-      const accepted = accept(batch => (batch.includes('bad') ? rejection : 200))
-      offer('bad')
+      receiver.status = ([first]) => (first?.topic === 'bad' ? rejection : 200)
+      publish(['bad'])
       await clock.advance(1000)
-      offer('good')
+      publish(['good'])
       await clock.advance(1000)
-      assert.deepEqual(accepted, ['1 dropped', 'good'])
-      assert.deepEqual(target.stats, { sent: 2, dropped: 1, failures: 1 })
-      assert.match(lines.join(), /rejected/)
+      assert.deepEqual(receiver.summary, ['1 dropped', 'good'])
+      assert.deepEqual([metric('events_dropped_total'), metric('failures_total')], [1, 1])
+      assert.deepEqual(logged, ['webhook.rejected'])
     })
 
   it('splits batches rejected with 413, keeps the order, and keeps using the smaller batch size', async () => {
-    const accepted = accept(batch => (batch.length > 40 ? 413 : 200))
-    const sent = Array.from({ length: 1000 }, (_, i) => `${i}`)
-    for (const name of sent) offer(name)
-    await settle()
-    assert.deepEqual(accepted, sent)
-    assert.deepEqual(target.stats, { sent: 1000, dropped: 0, failures: 4 })
+    receiver.status = events => (events.length > 40 ? 413 : 200)
+    const topics = numberedTopics(1000)
+    publish(topics)
+    await clock.advance(1000)
+    assert.deepEqual([receiver.summary, metric('failures_total')], [topics, 4])
   })
 
   it('drops only the oversized event of a batch, and sends a loss report in its place', async () => {
-    const accepted = accept(batch => (batch.includes('huge') ? 413 : 200))
-    for (const name of ['a', 'b', 'huge', 'c']) offer(name, name === 'huge' ? 200_000 : 100)
+    receiver.status = events => (events.some(({ topic }) => topic === 'huge') ? 413 : 200)
+    publish(['a', 'b'])
+    publish(['huge'], Buffer.alloc(200_000))
+    publish(['c'])
     await clock.advance(1000)
-    assert.deepEqual(accepted, ['a', 'b', '1 dropped', 'c'])
+    assert.deepEqual(receiver.summary, ['a', 'b', '1 dropped', 'c'])
   })
 
   it('adds the count of a rejected loss report to the next report, without retrying in a loop', async () => {
-    status = 400
-    for (const name of ['a', 'b']) {
-      offer(name)
+    receiver.status = 400
+    for (const topic of ['a', 'b']) {
+      publish([topic])
       await clock.advance(HOUR_MS)
     }
-    assert.ok(requests.length <= 5, String(requests.length))
-    const accepted = accept(() => 200)
-    offer('c')
+    assert.ok(receiver.requests.length <= 5, String(receiver.requests.length))
+    receiver.status = 200
+    publish(['c'])
     await clock.advance(1000)
-    assert.deepEqual(accepted, ['2 dropped', 'c'])
+    assert.deepEqual(receiver.summary, ['2 dropped', 'c'])
   })
 
-  it('flushes the queue at shutdown', async () => {
-    offer('last')
-    await target.close()
-    assert.deepEqual([names(0), target.undelivered.count, lines], [['last'], 0, []])
+  it('keeps its backlog when its data is restored into another cluster', async () => {
+    receiver.status = 503
+    publish(['a'])
+    await stop()
+    await Promise.all([detachFromRevisions(store), clock.advance(100)])
+    receiver.status = 200
+    await start()
+    await clock.advance(1000)
+    assert.deepEqual(receiver.summary, ['a'])
   })
 
-  for (const [what, response] of [
-    ['is unreachable', undefined],
-    ['hangs', () => new Promise<number>(() => {})],
+  it('sends the waiting events at shutdown', async () => {
+    publish(['last'])
+    await stop()
+    assert.deepEqual([receiver.summary, webhooks.awaited, logged], [['last'], [], []])
+  })
+
+  for (const [what, lost, expected] of [
+    ['an earlier event', 1, ['a', '1 dropped', 'c']],
+    ['the last event', 2, ['a', 'b', '1 dropped']],
+    ['the state', 3, ['a', 'b', 'c']],
   ] as const)
-    it(`counts and logs every event lost at shutdown when the receiver ${what}`, async () => {
-      status = response
-      const count = limits.webhookEventsMax + 7
-      for (let i = 0; i < count; i++) offer('lost')
-      await Promise.all([target.close(), clock.advance(3000)])
-      assert.deepEqual([requests.length, target.stats.dropped, target.undelivered.count], [1, count, count])
-      assert.match(lines.at(-1) ?? '', /not delivered before shutdown/)
+    it(`goes on after a damaged disk has lost ${what} of its backlog`, async () => {
+      receiver.status = 503
+      publish(['a', 'b', 'c'], undefined, true)
+      await stop()
+      store.append([{ type: 'del', key: (await storedKeys())[lost] as string }])
+      await clock.advance(100)
+      await start()
+      receiver.status = 200
+      await clock.advance(5000)
+      assert.deepEqual([receiver.summary, metric('backlog_bytes')], [expected, 0])
     })
 
-  it('aborts a request that outlasts shutdown, and reports its events as lost instead of retried', async () => {
-    const request = Promise.withResolvers<number>()
-    let isAborted = false
-    const close = (): void => {
-      isAborted = true
-      request.reject(new Error('aborted'))
-    }
-    const logger = { ...silentLogger, warn: (message: string) => void lines.push(message) }
-    const hanging = new WebhookTarget(
-      { name: 'crm', secret: 'some secret text', cluster: 'test', lossEvent: () => event('dropped') },
-      { clock, random: new SeededRandom(1), logger, caller: { post: () => request.promise, close } },
-    )
-    hanging.offer(() => event('a'))
-    await Promise.all([hanging.close(), clock.advance(60_000)])
+  it('reports the losses that release 0.7.0 has counted, once', async () => {
+    await stop()
+    lossText = JSON.stringify({
+      crm: { count: 7, isEstimate: true },
+      removed: { count: 1, isEstimate: false },
+    })
+    await start()
+    publish(['a'])
+    await clock.advance(1000)
     assert.deepEqual(
-      [isAborted, hanging.stats.dropped, hanging.stats.failures, lines.length],
-      [true, 1, 0, 1],
+      [receiver.summary, receiver.accepted[0]?.estimated, lossText],
+      [['7 dropped', 'a'], true, undefined],
     )
-    assert.match(lines[0] ?? '', /not delivered before shutdown/)
+  })
+
+  describe('that is removed from the configuration', () => {
+    const topics = numberedTopics(1200)
+
+    beforeEach(async () => {
+      receiver.status = 503
+      publish(topics)
+      await stop()
+      receiver.status = 200
+      await start([])
+      await clock.advance(1000)
+    })
+
+    it('gets its events if it is configured again', async () => {
+      assert.ok(logged.includes('webhook.unconfigured'))
+      await stop()
+      await start()
+      await clock.advance(1000)
+      assert.deepEqual(receiver.summary, topics)
+    })
+
+    it('leaves nothing on disk after a day, even if the node restarts meanwhile', async () => {
+      await stop()
+      await clock.advance(UNCONFIGURED_MS_MAX - 60_000)
+      await start([])
+      await clock.advance(30_000)
+      assert.equal(metric('events_waiting'), topics.length)
+      await clock.advance(30_000)
+      assert.deepEqual([await storedKeys(), metric('events_dropped_total')], [[], topics.length])
+    })
+
+    it('leaves nothing on a depleted disk', async () => {
+      room.isDiskDepleted = true
+      await clock.advance(3000)
+      assert.deepEqual(await storedKeys(), [])
+    })
   })
 })

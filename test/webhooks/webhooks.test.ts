@@ -72,7 +72,6 @@ describe('webhooks', function () {
     await second.endAsync()
     await (await mesh.connect(1, 'roamer')).endAsync()
     await assert.rejects(mesh.connect(0, 'x'.repeat(5000)))
-    // Wait for the events before stopping node-1, because a stopping node may drop those that it has not sent yet.
     for (const event of webhookEvents) if (event !== 'node.left') await awaitEvent(crm, { event })
     await mesh.node(1).stop()
 
@@ -120,15 +119,19 @@ describe('webhooks', function () {
       assert.equal((await documentedWebhooks()).isGenuine(headers, text, 'just some words!'), true)
   })
 
-  it('report after a restart how many events were lost at shutdown', async () => {
+  it('send the events that were waiting at shutdown after the next start', async () => {
     alarms.answer = () => ({ status: 503 })
     const sensor = await mesh.connect(0, 'sensor')
-    for (let i = 0; i < 3; i++) await sensor.publishAsync('exact', 'on', { qos: 1 })
+    for (const payload of ['1', '2', 'last']) await sensor.publishAsync('exact', payload, { qos: 1 })
     await mesh.node(0).stop()
     alarms.answer = () => ({})
+    alarms.requests.length = 0
     await mesh.startAgain(0)
-    const report = await awaitEvent(alarms, { event: 'events.dropped' })
-    assert.deepEqual([report['count'], report['estimated']], [3, undefined])
+    await awaitEvent(alarms, { payload: 'last' })
+    assert.deepEqual(
+      eventsReceivedBy(alarms).map(({ payload }) => payload),
+      ['1', '2', 'last'],
+    )
     assert.equal((await awaitEvent(crm, { event: 'node.left', member: 'node-0' })).nodeId, 'node-0')
   })
 })

@@ -1,5 +1,6 @@
 import type { NodeId } from '../../ids.ts'
 import type { Publication } from '../../publication.ts'
+import type { Acceptance } from '../routing.ts'
 import type { ClientEvents } from './client-events.ts'
 
 /** The event names that a webhook can subscribe to. */
@@ -26,5 +27,5 @@ export interface NodeEvents extends ClientEvents {
    * Called just before this node routes a message published on it, including wills, admin messages and dead letters, but not `$SYS`
    * statistics. Undefined if the implementation never needs messages, which keeps the call off the publish path.
    */
-  readonly published?: ((publication: Publication) => void) | undefined
+  readonly published?: ((publication: Publication, acceptance: Acceptance | undefined) => void) | undefined
 }

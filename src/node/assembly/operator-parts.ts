@@ -43,6 +43,7 @@ export function assembleOperator(
           coordinator,
           peers: forwarder.peers,
           retained: parts.retainedReplication,
+          webhooks: ports.webhooks,
         }),
         drainTarget: (...offer) => parts.queues.drainTarget(...offer),
       },

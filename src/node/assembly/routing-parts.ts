@@ -89,7 +89,8 @@ export function assembleRouting(
   })
   const routed = [localRouter, remoteIndex, forwarder, sharedGroups, isForRoute] as const
   const tap = ports.events?.published
-  const router = tap === undefined ? new MeshRouter(...routed) : new TappedRouter(tap, ...routed)
+  const router =
+    tap === undefined ? new MeshRouter(...routed) : new TappedRouter(tap, ports.webhooks, ...routed)
   router.isSibling = peer => interest.isSibling(peer)
   forwarder.onUndelivered((...undelivered) => router.redispatch(...undelivered))
   const tracer = new PublishTracer({

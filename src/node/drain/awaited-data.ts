@@ -2,6 +2,7 @@
 import type { Coordinator } from '../../../coordination/coordinator.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import { onOtherMachines } from '../../../core/ports/membership.ts'
+import type { WebhookBacklogs } from '../../../core/ports/webhooks.ts'
 import type { ForwardPeers } from '../../../routing/forward/forward-peers.ts'
 import type { RetainedReplication } from '../../../routing/retained/retained-replication.ts'
 
@@ -12,6 +13,7 @@ interface AwaitedDataContext {
   readonly coordinator: Pick<Coordinator, 'members' | 'replication' | 'hasReplicaOnMember'>
   readonly peers: Pick<ForwardPeers, 'offlineNodes' | 'byId'>
   readonly retained: Pick<RetainedReplication, 'placement' | 'sync'>
+  readonly webhooks?: Pick<WebhookBacklogs, 'awaited'> | undefined
 }
 
 export class AwaitedData {
@@ -43,6 +45,9 @@ export class AwaitedData {
     const { failovers } = this
     if (failovers.length > 0)
       return `offline nodes (${failovers.join(', ')}) to return or fail over, because their replica or messages are on this node`
+    const [webhook] = this.#context.webhooks?.awaited ?? []
+    if (webhook !== undefined)
+      return `the receiver of the webhook ${webhook}, or a member, to take its events`
     if (placement.lastCopies.mayExist || (isRemoval && placement.hasPayloadsToMove))
       return 'members to store the large retained payloads of this node'
     if (isRemoval && sync.isAheadOf(this.#stayingMembers()))

@@ -15,7 +15,7 @@ import type { Listener } from '../../listeners/listener.ts'
 import { meshMetrics } from '../../mesh/mesh-metrics.ts'
 import type { OtlpSpanExporter } from '../../observability/otlp-span-exporter.ts'
 import { compileRules } from '../../rules/pipeline/rule-set.ts'
-import { Webhooks } from '../../webhooks/webhooks.ts'
+import { Webhooks, type WebhooksPorts } from '../../webhooks/webhooks.ts'
 import { heapGrowthMetric } from '../../listeners/nursery.ts'
 import { AdmissionControl } from '../admission/admission-control.ts'
 import { BrokerNode } from '../broker-node.ts'
@@ -84,7 +84,11 @@ export async function openBroker(
   }
   const spanExporter = await openSpanExporter(config, logger)
   closers.add(() => spanExporter?.close())
-  const webhooks = await openWebhooks(startup, isTrial)
+  const webhooks = await openWebhooks(startup, isTrial, {
+    journal: journals.webhookJournal,
+    room,
+    requests: mesh.questions,
+  })
   const events = new EventListeners(config.node.id, { clock, logger, webhooks })
   // Empty at first. The broker's metrics cover the listeners that the caller adds.
   const listeners: Listener[] = []
@@ -95,6 +99,7 @@ export async function openBroker(
       restartNotice,
       leaseStandby,
       events,
+      webhooks,
       access,
       users,
       admission,
@@ -102,7 +107,7 @@ export async function openBroker(
       promotedReplicas: replication?.promotedReplicas,
       transport: mesh.transport,
       gossip: mesh.gossip,
-      requests: mesh.questions,
+      requests: webhooks.otherRequests,
       ...(spanExporter && { spanExporter }),
       connectors: {
         types: connectorTypes,
@@ -117,7 +122,6 @@ export async function openBroker(
         heapGrowthMetric,
         storeMetrics(coordination.coordinationStore, coordination.storeSize),
         meshMetrics(mesh),
-        webhooks.metrics,
         users.metrics,
         otherMetrics,
         listenerMetrics(listeners),
@@ -135,14 +139,18 @@ export async function openBroker(
   return { broker, admission, directory, mesh, replication, events, messaging, webhooks, listeners }
 }
 
-async function openWebhooks({ config, ports, closers }: Startup, isTrial: boolean): Promise<Webhooks> {
+async function openWebhooks(
+  { config, ports }: Startup,
+  isTrial: boolean,
+  adapters: Pick<WebhooksPorts, 'journal' | 'room' | 'requests'>,
+): Promise<Webhooks> {
   const { id: nodeId, cluster, dataDir } = config.node
   const webhooks = new Webhooks(
     { nodeId, cluster, webhooks: isTrial ? [] : config.webhooks, caFile: config.auth.caFile },
-    { ...ports, lossFile: webhookLossFile(dataDir) },
+    { ...ports, ...adapters, lossFile: webhookLossFile(dataDir) },
   )
-  closers.add(() => webhooks.close())
-  await webhooks.open()
+  const trustCa = await webhooks.reload()
+  trustCa()
   return webhooks
 }
 

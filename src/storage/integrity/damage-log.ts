@@ -6,6 +6,7 @@ import { PAYLOADS_PREFIX } from '../payloads/payload-rows.ts'
 import { parseKey, SESSIONS_PREFIX, type SessionKey } from '../session-keys.ts'
 import { OUTBOX_PREFIX } from '../store-outbox-journal.ts'
 import { RETAINED_PREFIX } from '../store-retained-journal.ts'
+import { WEBHOOKS_PREFIX } from '../store-webhook-journal.ts'
 import { isSingleKey, overlaps, rangeOfPrefix } from '../../../core/key-ranges.ts'
 
 /** Logs, names and counts the outcomes of one store's damage. */
@@ -22,6 +23,7 @@ export class DamageLog {
       OUTBOX_PREFIX,
       PAYLOADS_PREFIX,
       SESSIONS_PREFIX,
+      WEBHOOKS_PREFIX,
       ...(isStandalone ? [RETAINED_PREFIX] : []),
     ].map(rangeOfPrefix)
   }

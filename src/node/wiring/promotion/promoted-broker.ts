@@ -10,6 +10,7 @@ import { LocalStoreReplication } from '../../../storage/replication/local-store-
 import { PacedStore } from '../../../storage/paced-store.ts'
 import { ReplicatedStore } from '../../../storage/replication/replicated-store.ts'
 import { storeJournals } from '../../../storage/store-journals.ts'
+import { Webhooks } from '../../../webhooks/webhooks.ts'
 import { BrokerNode } from '../../broker-node.ts'
 import type { BrokerOptions, BrokerPorts } from '../../broker-ports.ts'
 import {
@@ -150,6 +151,11 @@ async function openBroker(
   )
   const { workers, configuredId, declared: _declared, ...options } = hostOptions
   const rules = ports.accessRules()
+  // Without any configured webhook, it moves all backlogs to the members.
+  const webhooks = new Webhooks(
+    { nodeId, cluster: options.cluster, webhooks: [] },
+    { ...ports, journal: journals.webhookJournal, requests: mesh.questions },
+  )
   const broker = new BrokerNode(
     {
       ...ports,
@@ -158,7 +164,8 @@ async function openBroker(
       transport,
       gossip,
       replication,
-      requests: mesh.questions,
+      webhooks,
+      requests: webhooks.otherRequests,
       timelineMemory: continuedTimeline(journals.timelineMemory, replica, clock),
       room: withHeadroom(ports.room),
       compileRules,
