@@ -43,6 +43,8 @@ export interface LabOptions {
   readonly software?: string
   /** Nodes that start one at a time after the others, so that their replica hosts do not depend on which node was first. */
   readonly lateNodes?: readonly string[]
+  /** Returns a command prefix for the node's process, such as `MemoryCgroup.wrapper`. */
+  readonly wrapperOf?: (nodeId: string) => readonly string[]
   /** Aborts the start and every `until`. */
   readonly signal?: AbortSignal
 }
@@ -139,19 +141,22 @@ export class ClusterLab {
 
   launch(nodeId: string): void {
     const node = this.#running(nodeId)
-    const child = this.#spawn(nodeId, [
-      process.execPath,
-      join(node.software, 'bin/grapevine.js'),
-      'start',
-      '--config',
-      this.#configFile(nodeId),
-    ])
+    const command = [process.execPath, join(node.software, 'bin/grapevine.js'), 'start']
+    const child = this.#spawn(
+      nodeId,
+      [...command, '--config', this.#configFile(nodeId)],
+      this.#options.wrapperOf?.(nodeId),
+    )
     this.#listen(nodeId, child)
     node.child = child
   }
 
-  async ready(nodeId: string): Promise<void> {
-    await this.until(`${nodeId} is ready`, async () => (await this.get(nodeId, '/ready')).status === 200)
+  async ready(nodeId: string, withinMs?: number): Promise<void> {
+    await this.until(
+      `${nodeId} is ready`,
+      async () => (await this.get(nodeId, '/ready')).status === 200,
+      withinMs,
+    )
   }
 
   /** Runs a `grapevine` command against the node, using the node's version and host. Resolves with the exit code. */
@@ -161,9 +166,22 @@ export class ClusterLab {
     return this.run(nodeId, [process.execPath, script, ...args, ...admin])
   }
 
+  /** Runs `grapevine backup` for the node. Resolves with the exit code. */
+  backUp(nodeId: string): Promise<number | null> {
+    return this.grapevine(nodeId, 'backup', join(this.#directory, `${nodeId}.backup`))
+  }
+
+  /** Replaces the data of a stopped node with its backup. Resolves with the exit code. */
+  async restore(nodeId: string): Promise<number | null> {
+    await this.destroyDisk(nodeId)
+    const script = join(this.#running(nodeId).software, 'bin/grapevine.js')
+    const args = [join(this.#directory, `${nodeId}.backup`), '--config', this.#configFile(nodeId)]
+    return this.run(nodeId, [process.execPath, script, 'restore', ...args], this.#options.wrapperOf?.(nodeId))
+  }
+
   /** Runs a command on the node's host; resolves with its exit code. */
-  async run(nodeId: string, command: readonly string[]): Promise<number | null> {
-    const child = this.#spawn(nodeId, command)
+  async run(nodeId: string, command: readonly string[], wrapper?: readonly string[]): Promise<number | null> {
+    const child = this.#spawn(nodeId, command, wrapper)
     this.#listen(nodeId, child)
     await once(child, 'exit')
     return child.exitCode
@@ -400,8 +418,12 @@ export class ClusterLab {
     member.child = undefined
   }
 
-  #spawn(host: string, command: readonly string[]): ChildProcess {
-    const [program = '', ...args] = [...this.network.enter(host), ...command]
+  #spawn(host: string, command: readonly string[], wrapper?: readonly string[]): ChildProcess {
+    const prefix =
+      wrapper === undefined
+        ? this.network.enter(host)
+        : [...wrapper, ...this.network.enterKeepingMounts(host)]
+    const [program = '', ...args] = [...prefix, ...command]
     const child = spawn(program, args, { stdio: ['pipe', 'pipe', 'pipe'] })
     // A test run that ends early must leave no process behind.
     const killAtExit = (): void => void child.kill('SIGKILL')

@@ -1,7 +1,11 @@
 import type { ClusterLab } from './cluster-lab.ts'
 
 /** Resolves when no failover is in progress and every broker has an in-sync replica. */
-export async function replicasInSync(lab: ClusterLab, nodeIds: readonly string[]): Promise<void> {
+export async function replicasInSync(
+  lab: ClusterLab,
+  nodeIds: readonly string[],
+  withinMs = 180_000,
+): Promise<void> {
   const read = (name: string): Promise<readonly (number | undefined)[]> =>
     Promise.all(nodeIds.map(nodeId => lab.metric(nodeId, name)))
   let seen = ''
@@ -11,7 +15,7 @@ export async function replicasInSync(lab: ClusterLab, nodeIds: readonly string[]
     seen = `in sync: ${inSync.join()}; stand-ins: ${promotedReplicas.join()}`
     return inSync.every(value => value === 1) && promotedReplicas.every(value => value === 0)
   }
-  await lab.until('every broker has a copy that counts', count, 180_000).catch((error: unknown) => {
+  await lab.until('every broker has a copy that counts', count, withinMs).catch((error: unknown) => {
     throw new Error(seen, { cause: error })
   })
 }

@@ -2,6 +2,8 @@ import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'n
 import { join } from 'node:path'
 import { eventually } from './polling.ts'
 
+let createdCount = 0
+
 /** A new control group with a memory limit, below this process's own. */
 export class MemoryCgroup {
   readonly #directory: string
@@ -15,7 +17,7 @@ export class MemoryCgroup {
     const memberships = readFileSync('/proc/self/cgroup', 'utf8')
     const version1 = /^\d+:memory:(.*)$/m.exec(memberships)?.[1]
     const parent = version1 === undefined ? (/^0::(.*)$/m.exec(memberships)?.[1] ?? '') : `memory${version1}`
-    const directory = join('/sys/fs/cgroup', parent, `grapevine-test-${process.pid}`)
+    const directory = join('/sys/fs/cgroup', parent, `grapevine-test-${process.pid}-${++createdCount}`)
     try {
       mkdirSync(directory)
     } catch {

@@ -57,6 +57,11 @@ export class NetworkLab {
     return ['ip', 'netns', 'exec', this.#namespace(host)]
   }
 
+  /** Like `enter`, which hides the control groups by mounting /sys again. With this prefix, a process can read its memory limit. */
+  enterKeepingMounts(host: string): EnterHost {
+    return ['nsenter', `--net=/run/netns/${this.#namespace(host)}`]
+  }
+
   /** Command-line prefix that runs a process on the switch. */
   enterSwitch(): EnterHost {
     return ['ip', 'netns', 'exec', this.#namespace('hub')]
