@@ -89,8 +89,10 @@ export class WebhookTarget {
   /** Like `offer`, for a refused CONNECT. A draining node refuses clients until it stops, so the drain cannot wait for those events. */
   offerRefusal(event: StoredEvent): void {
     const unawaitedCount = this.#unawaitedCount + 1
+    const { count } = this.backlog
     this.offer(event)
-    if (this.#member?.isMigrating() === true) this.#unawaitedCount = unawaitedCount
+    if (this.backlog.count > count && this.#member?.isMigrating() === true)
+      this.#unawaitedCount = unawaitedCount
   }
 
   #drop(): void {
@@ -169,7 +171,8 @@ export class WebhookTarget {
       if (hasProgressed) delayMs = this.backlog.isBatchDue ? 0 : BATCH_DELAY_MS
       else delayMs = Math.min(CHECK_INTERVAL_MS, this.receiver?.delayMs || Infinity)
     } while (this.#hasWork)
-    this.#sending = this.#taker = undefined
+    this.#sending = undefined
+    if (!member.isMigrating()) this.#taker = undefined
     this.#logged.clear()
   }
 
