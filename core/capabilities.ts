@@ -19,6 +19,8 @@ interface Requirement {
 export const capabilities = {
   /** The member keeps the order of a backlog whose parts come from several previous owners (PROTOCOL 5.10). */
   mergedBacklogs: { protocolLevel: 5 },
+  /** The member accepts the waiting webhook events of a member that drains or has failed. */
+  webhookHandover: { protocolLevel: 5 },
 } satisfies Record<string, Requirement>
 
 export type Capability = keyof typeof capabilities

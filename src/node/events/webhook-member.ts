@@ -1,3 +1,4 @@
+import { supports } from '../../../core/capabilities.ts'
 import { onOtherMachines } from '../../../core/ports/membership.ts'
 import type { WebhookMember } from '../../../core/ports/webhooks.ts'
 import type { CoreParts } from '../assembly/mqtt-parts.ts'
@@ -15,7 +16,7 @@ export function webhookMemberOf(
     // The other workers of a node stop together with this one. A promoted replica has no such workers.
     peers: () =>
       (promotedReplica === undefined ? onOtherMachines(coordinator.members, nodeId) : coordinator.members)
-        .filter(member => member.state === 'ready' && (member.protocolLevel ?? 0) >= 5)
+        .filter(member => member.state === 'ready' && supports(member, 'webhookHandover'))
         .map(member => member.nodeId),
   }
 }
