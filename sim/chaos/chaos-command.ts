@@ -1,5 +1,6 @@
 /** Implements `grapevine sim chaos` and `grapevine sim replay`, and formats their results as text for the CLI to print. */
 import type { Exemption } from '../checkers/checker.ts'
+import type { BacklogCounts } from '../checkers/disk-share.ts'
 import { SimulationPool } from '../world/simulation-pool.ts'
 import type { ChaosOptions, ChaosResult } from './chaos-run.ts'
 import { describeFault } from './fault-plan.ts'
@@ -37,6 +38,8 @@ export interface ChaosSummary {
   readonly exemptions: ExemptionCounts
   /** Present with `hasSharedIndex`. */
   readonly sharing?: SharingCounts
+  /** Present with `hasSmallDisks`. */
+  readonly backlogs?: BacklogCounts
 }
 
 interface SeedFailure {
@@ -75,6 +78,7 @@ export async function chaos(
   const begun: Promise<SeedRun>[] = []
   const sums = { seeds: 0, publishes: 0, deliveries: 0, virtualMs: 0 }
   const sharing = { indexesDropped: 0, sourcesLost: 0 }
+  const backlogs = { missedBySessions: 0, missedByGroups: 0, refusedByQueues: 0, refusedByOutboxes: 0 }
   const end = plan.from + plan.seeds
   try {
     for (let next = plan.from; ;) {
@@ -91,8 +95,8 @@ export async function chaos(
       sums.publishes += result.publishes
       sums.deliveries += result.deliveries
       sums.virtualMs += result.virtualMs
-      sharing.indexesDropped += result.sharing?.indexesDropped ?? 0
-      sharing.sourcesLost += result.sharing?.sourcesLost ?? 0
+      addCounts(sharing, result.sharing)
+      addCounts(backlogs, result.backlogs)
       exemptions.push(...result.exemptions)
       if (failure !== undefined) failed.push(failure)
       onSeed(result, failure)
@@ -110,7 +114,15 @@ export async function chaos(
     failed,
     exemptions: countEach(exemptions),
     ...(plan.hasSharedIndex === true && { sharing }),
+    ...(plan.hasSmallDisks === true && { backlogs }),
   }
+}
+
+function addCounts<Name extends string>(
+  sums: Record<Name, number>,
+  counts: Record<Name, number> | undefined,
+): void {
+  for (const name in sums) sums[name] += counts?.[name] ?? 0
 }
 
 /** Runs one seed and returns the result with its timeline. */
@@ -159,10 +171,19 @@ export function describeSummary(summary: ChaosSummary): string {
     (sharing === undefined
       ? ''
       : `; ${sharing.indexesDropped} indexes dropped, ${sharing.sourcesLost} first workers lost while their readers served`) +
+    describeBacklogs(summary.backlogs) +
     describeExemptions(summary.exemptions)
   return isInterrupted
     ? `interrupted: ${seeds} of ${seedsAsked} seeds were run, the others were not\n${counts}`
     : counts
+}
+
+function describeBacklogs(counts: BacklogCounts | undefined): string {
+  if (counts === undefined) return ''
+  return (
+    `; at their share, sessions missed ${counts.missedBySessions} messages and groups ${counts.missedByGroups}, ` +
+    `queues and connectors refused ${counts.refusedByQueues} and outboxes ${counts.refusedByOutboxes}`
+  )
 }
 
 function countEach(exemptions: readonly Exemption[]): ExemptionCounts {
@@ -220,6 +241,7 @@ function failureOf(
     ...(plan.hasRetained === true ? ['--retained'] : []),
     ...(plan.hasDevices === true ? ['--devices'] : []),
     ...(plan.hasConsumers === true ? ['--consumers'] : []),
+    ...(plan.hasSmallDisks === true ? ['--small-disks'] : []),
     ...(plan.hasDeviceStatus === true ? ['--device-status'] : []),
     ...(plan.hasSharedIndex === true ? ['--shared-index'] : []),
     ...(plan.hasDedicatedWorkers === true ? ['--dedicated-index-worker'] : []),

@@ -4,6 +4,7 @@
  */
 import { check, type FoundViolation } from '../checkers/all-checkers.ts'
 import type { Exemption, Outcome } from '../checkers/checker.ts'
+import { type BacklogCounts, countBacklogs } from '../checkers/disk-share.ts'
 import { AHEAD_MAX_MS } from '../checkers/retained-converges.ts'
 import { willsFire } from '../checkers/wills.ts'
 import { History } from '../clients/history.ts'
@@ -11,6 +12,7 @@ import { isolated } from '../world/ambient.ts'
 import { EventsExhausted } from '../ports/virtual-clock.ts'
 import type { LatencyProfile } from '../world/network-conditions.ts'
 import { World } from '../world/world.ts'
+import { backlogQueues, BacklogWorkload } from './backlog-workload.ts'
 import { clockAheadOf, clusterOutcome } from './cluster-outcome.ts'
 import { ConnectorWorkload, simulatedConnectors } from './connector-workload.ts'
 import { ConsumerWorkload } from './consumer-workload.ts'
@@ -40,6 +42,7 @@ import { watchQueues } from './queue-watch.ts'
 import { CONTESTED_FILTER } from './contested-workload.ts'
 import { retainedSettings, RetainedWorkload } from './retained-workload.ts'
 import { waitForQuiescence } from './quiescence.ts'
+import { SMALL_FLOORS } from './small-disks.ts'
 import { STATUS_FILTER, StatusWorkload } from './status-workload.ts'
 import { NAMESPACES, userQueues, UserWorkload } from './user-workload.ts'
 import { deviceAutoSubscribe, Workload } from './workload.ts'
@@ -69,6 +72,8 @@ export interface ChaosOptions {
   readonly hasDeviceStatus?: boolean | undefined
   /** Adds a `ConsumerWorkload`. The seed then selects the strategy of all shared subscriptions. */
   readonly hasConsumers?: boolean | undefined
+  /** Limits the size of every disk, and adds a `BacklogWorkload`, whose backlogs reach their share of it. */
+  readonly hasSmallDisks?: boolean | undefined
   /** Makes workers share their retained index in every seed instead of half of them, and adds crashes of first workers. */
   readonly hasSharedIndex?: boolean | undefined
   /** Sets `node.dedicatedIndexWorker`; see `dedicated-workers.ts`. Needs `hasSharedIndex`. */
@@ -101,6 +106,7 @@ export interface ChaosResult {
   readonly deliveries: number
   readonly connections: number
   readonly sharing?: SharingCounts | undefined
+  readonly backlogs?: BacklogCounts | undefined
   readonly timeline: readonly string[]
 }
 
@@ -161,6 +167,8 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
   const statusWork =
     options.hasDeviceStatus === true ? new StatusWorkload(world, options.isRoaming) : undefined
   const consumers = options.hasConsumers === true ? new ConsumerWorkload(world) : undefined
+  const backlogWork =
+    work && options.hasSmallDisks === true ? new BacklogWorkload(world, work, options.isRoaming) : undefined
   const namespaces =
     options.hasUsers === true
       ? NAMESPACES.map(tenant => new UserWorkload(world, tenant, options.isRoaming))
@@ -177,6 +185,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     retainedWork?.contested,
     statusWork,
     consumers,
+    backlogWork,
     probes,
     ...namespaces,
   ]
@@ -205,6 +214,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
       retainedWork?.contested.history,
       statusWork?.history,
       consumers?.history,
+      backlogWork?.outcome.history,
       probes?.history,
       ...namespaces.map(namespace => namespace.history),
     ])
@@ -242,6 +252,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     contested,
     deviceStatus,
     consumers: consumers?.history,
+    backlogs: backlogWork?.outcome,
     availability: probes && { ...probes.outcome(faults), warnings },
     namespaces,
     unsettled,
@@ -262,6 +273,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     deliveries: history.deliveries.length,
     connections: history.connections.length,
     sharing,
+    backlogs: outcome.backlogs && countBacklogs(outcome, outcome.backlogs),
     timeline: trace.lines,
   }
 }
@@ -336,6 +348,7 @@ function makeWorld({
   hasDevices = false,
   hasDeviceStatus = false,
   hasConsumers = false,
+  hasSmallDisks = false,
   hasSharedIndex = false,
   hasDedicatedWorkers = false,
   hasUsers = false,
@@ -352,7 +365,9 @@ function makeWorld({
       ...(hasQueues ? simulatedQueues : []),
       ...(hasConnectors ? simulatedConnectors : []),
       ...(hasUsers ? userQueues : []),
+      ...(hasSmallDisks ? backlogQueues : []),
     ],
+    backlogFloors: hasSmallDisks ? SMALL_FLOORS : undefined,
     users: hasUsers ? { acls: [] } : undefined,
     retained: { ...(hasRetained && retainedSettings(seed)), isIndexShared: hasSharedIndex || seed % 4 < 2 },
     autoSubscribe: hasDevices ? deviceAutoSubscribe : [],

@@ -38,10 +38,7 @@ export class ConnectorWorkload {
       // The pipelined destination never asks for a retry: later messages could overtake the refused one and fail the order check.
       [pipe.type, this.#destination(new SimDestination(clock, PIPELINED_LIMITS), false)],
     ])
-    world.connectors = {
-      types: this.#destinations,
-      readSecret: () => Promise.reject(new Error('no secrets')),
-    }
+    world.addConnectorTypes(this.#destinations)
     const history = new History()
     this.lasting = [1, 2, 3].map(number => {
       const clientId = `feeder${number}`

@@ -78,8 +78,8 @@ export function droppedOf(world: World): Record<string, number> {
   const sum: Record<string, number> = { droppedQueueFull: 0, retainedRefused: 0 }
   for (const { broker, nodeId } of world.nodes) {
     if (broker === undefined) continue
-    // Ignore `droppedQueueFull` in runs with the durable queue workload, whose queue `few` overflows by design.
-    if (world.queues.every(({ name }) => name !== 'few'))
+    // Ignore `droppedQueueFull` in runs with the durable queue workload, whose queue `few` overflows by design, and with small disks.
+    if (world.queues.every(({ name }) => name !== 'few') && world.backlogFloors === undefined)
       sum['droppedQueueFull'] = (sum['droppedQueueFull'] ?? 0) + broker.mqtt.stats.droppedQueueFull
     // A full node counts the retained messages of its peers that it fetches later. Invariant 10 checks that it does.
     if (world.retained.retainedBytesMax === undefined && !world.capacityOf(nodeId).hadShortage)

@@ -7,6 +7,7 @@ import { comesToRest } from './comes-to-rest.ts'
 import { connectorsDeliver } from './connectors-deliver.ts'
 import { damageIsDetected } from './damage-detected.ts'
 import { deviceStatusIsCorrect } from './device-status.ts'
+import { backlogsShareTheDisk } from './disk-share.ts'
 import { noNeedlessDuplicates } from './duplicates.ts'
 import { exactlyOnce } from './exactly-once.ts'
 import { expires } from './expiry.ts'
@@ -54,6 +55,7 @@ const checkers: Readonly<Record<string, Checker>> = {
   registered: isRegistered,
   'work-is-done': workIsDone,
   'connectors-deliver': connectorsDeliver,
+  'disk-share': backlogsShareTheDisk,
   'revocation-holds': revocationHolds,
   'tenants-isolated': tenantsAreIsolated,
   'damage-detected': damageIsDetected,

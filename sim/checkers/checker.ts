@@ -1,5 +1,7 @@
+import type { BacklogFloors } from '../../core/disk-share.ts'
 import type { QueueOptions } from '../../core/ports/queues.ts'
 import type { History, PublishRecord } from '../clients/history.ts'
+import type { StoredBacklog } from '../world/disk-usage.ts'
 import type { LateTail } from '../world/late-tails.ts'
 import type { IncarnationLeases } from '../world/lease-log.ts'
 import type { StoredMessage } from '../world/sim-destination.ts'
@@ -104,6 +106,26 @@ export interface AvailabilityOutcome {
   readonly warnings: readonly string[]
 }
 
+/** One measurement of all disks. */
+export interface DiskSample {
+  readonly atMs: number
+  /** The free space above `storage.freeBytesMin` on the fullest machine. */
+  readonly freeBytes: number
+  /** True while a fault makes a machine full. */
+  readonly hasShortage: boolean
+  /** The backlogs of all running brokers. */
+  readonly backlogs: readonly StoredBacklog[]
+}
+
+/** The data recorded with `--small-disks`. */
+export interface BacklogOutcome {
+  /** The history of the subscribers that stay away, and of their publishers. */
+  readonly history: History
+  readonly connector: ConnectorOutcome
+  readonly floors: BacklogFloors
+  readonly samples: readonly DiskSample[]
+}
+
 /** The client history and broker-side observations of a finished run. */
 export interface Outcome {
   readonly history: History
@@ -120,6 +142,7 @@ export interface Outcome {
   /** The history of the consumers that hang and are replaced, and of their publishers. */
   readonly consumers?: History | undefined
   readonly availability?: AvailabilityOutcome | undefined
+  readonly backlogs?: BacklogOutcome | undefined
   /** Uncaught exceptions and unhandled rejections. */
   readonly uncaughtErrors: readonly string[]
   /** Everything that had not settled when the run timed out, or the event budget error; empty if the cluster became quiescent. */

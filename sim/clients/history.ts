@@ -66,6 +66,8 @@ export interface PublishRecord {
   acknowledgedOn: ConnectionRecord | undefined
   /** True if the only transmission got a PUBACK or PUBREC with an error code. */
   isRefused?: boolean
+  /** When any transmission got a PUBACK or PUBREC with an error code. */
+  refusedMs?: number
 }
 
 export interface SubscriptionRecord {
@@ -153,6 +155,11 @@ export function payloadOf(publisher: string, sequence: number): string {
 const LARGE_BYTES = 3000
 /** Payload size of a firmware image: above `limits.mediumPayloadBytesMax`, so that even its first receiver shares it. */
 const IMAGE_BYTES = 66_000
+
+export function payloadBytesOf({ publisher, sequence, isLarge, isImage }: PublishRecord): number {
+  if (!isLarge) return payloadOf(publisher, sequence).length
+  return isImage === true ? IMAGE_BYTES : LARGE_BYTES
+}
 
 /** Pads a payload to the size of a large message. */
 export function padded(payload: string, isImage = false): string {

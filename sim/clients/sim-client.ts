@@ -335,6 +335,7 @@ export class SimClient {
     this.#outgoing.delete(packetId)
     if (isRefused && packet.cmd !== 'pubcomp') {
       outgoing.record.isRefused = outgoing.record.sends.length === 1
+      outgoing.record.refusedMs = this.#world.clock.now()
       return
     }
     outgoing.record.acknowledgedMs = this.#world.clock.now()

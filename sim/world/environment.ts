@@ -9,7 +9,7 @@ import type { BacklogFloors } from '../../core/disk-share.ts'
 import type { SharedStrategy } from '../../routing/index/shared-tickets.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { CompileRules } from '../../core/ports/rules.ts'
-import type { ConnectorAdapters } from '../../core/ports/connectors.ts'
+import type { ConnectorAdapters, ConnectorType } from '../../core/ports/connectors.ts'
 import type { NodeEvents } from '../../core/ports/operator/node-events.ts'
 import type { QueueOptions } from '../../core/ports/queues.ts'
 import type { SubscriptionMode } from '../../core/ports/subscription-mode.ts'
@@ -236,6 +236,14 @@ export abstract class Environment {
 
   /** True if the node `name`, ignoring any suffix such as `.2`, is running (`SimNode.isRunning`) and not partitioned from `from`. */
   abstract acceptsConnections(from: NodeId, name: NodeId): boolean
+
+  /** Adds to the connector implementations of the brokers that start after this call. */
+  addConnectorTypes(types: Iterable<readonly [string, ConnectorType]>): void {
+    this.connectors = {
+      types: new Map([...(this.connectors?.types ?? []), ...types]),
+      readSecret: () => Promise.reject(new Error('no secrets')),
+    }
+  }
 
   /** Returns a random generator for a new process. */
   processRandom(): SeededRandom {

@@ -58,6 +58,7 @@ export interface SimBrokerOptions {
 }
 
 export class SimBroker {
+  readonly nodeId: NodeId
   readonly broker: BrokerNode
   /** Call once this broker's replica is promoted. From then on, the fencing checker sees when it acts. */
   readonly notePromotion: () => void
@@ -156,6 +157,7 @@ export class SimBroker {
       const ports = { store: guard, keys, clock, random, logger }
       startReplicaCleanup({ ...ports, nodeId, coordinator, replication, promotedReplicas, places })
     }
+    this.nodeId = nodeId
     this.transport = transport
     this.storeClient = storeClient
     this.store = store

@@ -9,6 +9,7 @@ import type {
   SendResult,
 } from '../../core/ports/connectors.ts'
 import type { Clock } from '../../core/ports/clock.ts'
+import { unpadded } from '../clients/history.ts'
 
 export const SINK_LIMITS = { batchMessagesMax: 8, batchBytesMax: 2 ** 20, batchesMax: 1, inflightMax: 8 }
 export const PIPELINED_LIMITS = { ...SINK_LIMITS, batchMessagesMax: 1, batchesMax: Infinity, inflightMax: 16 }
@@ -51,7 +52,7 @@ export class SimDestination implements ConnectorType {
           const { id, topic, qos, retain, stamp, enqueuedUs, properties, expiresInMs, publisher } = message
           return {
             ...{ id, topic, qos, retain, stamp, enqueuedUs, properties, expiresInMs, publisher },
-            payload: Buffer.from(message.payload).toString(),
+            payload: unpadded(Buffer.from(message.payload).toString()),
             nodeId,
             atMs: this.#clock.now(),
           }

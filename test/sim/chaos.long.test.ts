@@ -56,6 +56,15 @@ const plans: Record<string, Partial<ChaosPlan>> = {
   },
   'full and hung disks': { diskFaults: 'only', hasPowerCuts: false },
   'full and hung disks among other faults': { ...operated, diskFaults: 'mixed', hasQueues: true },
+  'long backlogs on small disks': { ...operated, hasSmallDisks: true },
+  'long backlogs on small disks, with workers, queues, connectors and replaced consumers': {
+    ...operated,
+    workers: 2,
+    hasSmallDisks: true,
+    hasQueues: true,
+    hasConnectors: true,
+    hasConsumers: true,
+  },
   'workers, operator actions and durable queues': { ...operated, hasQueues: true, workers: 2 },
   'workers and long-lived retained messages': { ...retained, workers: 2 },
   'a shared retained index, tenants and device status': {
@@ -79,7 +88,8 @@ describe(`${SEEDS} simulated clusters under faults @soak`, () => {
   for (const [title, plan] of Object.entries(plans))
     it(`keep every invariant with ${title}`, async function () {
       this.timeout(0)
-      const { failed } = await chaos({ ...defaults, ...plan }, () => undefined)
+      const { failed, backlogs } = await chaos({ ...defaults, ...plan }, () => undefined)
       assert.equal(failed.length, 0, failed.map(describeFailure).join('\n'))
+      for (const [name, count] of Object.entries(backlogs ?? {})) assert.notEqual(count, 0, name)
     })
 })

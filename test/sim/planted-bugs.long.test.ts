@@ -150,6 +150,24 @@ const diskCases: readonly (readonly [bug: PlantedBug, seed: number, fault: numbe
   ['a node with an older disk overwrites its replica', 14, 2],
 ]
 
+/** Bugs that need small disks. Without faults, their seed passes the checkers and takes every kind of session and queue to its share. */
+const backlogCases: readonly (readonly [checker: string, bug: PlantedBug, complaint: RegExp])[] = [
+  [
+    'disk-share',
+    'a session drops messages at half of its share',
+    /never reached abandoned, which held \d{6}/,
+  ],
+  [
+    'disk-share',
+    'a session at its share drops its oldest messages',
+    /never reached abandoned, which held 0 /,
+  ],
+  ['work-is-done', 'a queue drops messages at its share', /was never completed in bulk/],
+  ['disk-share', 'a queue drops messages at its share', /^connector export: .* never arrived/],
+  ['disk-share', 'a session at its share refuses its publishers', /\(log\/1\) was refused/],
+  ['disk-share', 'a queue still refuses its publishers when it has room', /\(bulk\/\d\) was refused/],
+]
+
 interface Planted {
   readonly bug: PlantedBug
   readonly options: ChaosOptions
@@ -187,6 +205,20 @@ const planted: readonly Planted[] = [
       keptFaults: [fault],
     },
     checker: 'acknowledged-means-kept',
+  })),
+  ...backlogCases.map(([checker, bug, complaint]) => ({
+    bug,
+    options: {
+      seed: 1,
+      nodes: 3,
+      minutes: 1,
+      isRoaming: true,
+      replicationFactor: 2,
+      hasSmallDisks: true,
+      keptFaults: [],
+    },
+    checker,
+    complaint,
   })),
   ...complaints.map(([checker, bug, complaint]) => ({
     bug,

@@ -18,6 +18,7 @@ import { WillPublisher } from '../../../src/mqtt/wills/will-publisher.ts'
 import type { QueueStatus, QueueConsumer } from '../../../core/ports/queues.ts'
 import type { BrokerNode } from '../../../src/node/broker-node.ts'
 import type { World } from '../../../sim/world/world.ts'
+import { plantedBacklogBugs } from './planted-backlog-bugs.ts'
 
 type Plant = (world: World) => void
 
@@ -433,6 +434,7 @@ export const plantedBugs = {
     rules.rightsOf = (client, own) => (client.username?.includes(':') ? rightsOf(client, own) : undefined)
   }),
   'production code throws': throwOnce,
+  ...plantedBacklogBugs,
 } satisfies Record<string, Plant>
 
 export type PlantedBug = keyof typeof plantedBugs
