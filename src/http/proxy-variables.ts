@@ -22,5 +22,7 @@ function proxyIn(name: string): string {
 }
 
 function variable(name: string): string | undefined {
-  return process.env[name] ?? process.env[name.toUpperCase()]
+  // eslint-disable-next-line no-restricted-globals -- by convention these variables apply to a whole process, also to an embedded node
+  const { env } = process
+  return env[name] ?? env[name.toUpperCase()]
 }

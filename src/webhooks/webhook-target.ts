@@ -133,8 +133,10 @@ export class WebhookTarget {
     if (this.#phase !== 'running') return undefined
     this.#phase = 'stopping'
     this.#wake()
-    if (this.#sending === undefined) return void this.#close()
-    return within(this.#ports.clock, STOP_MS, this.#sending).then(() => this.#close())
+    if (this.#sending !== undefined)
+      return within(this.#ports.clock, STOP_MS, this.#sending).then(() => this.#close())
+    this.#close()
+    return undefined
   }
 
   #close(): void {

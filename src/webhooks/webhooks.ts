@@ -66,7 +66,7 @@ export class Webhooks implements NodeEvents, WebhookBacklogs {
   #hasLossFile = false
 
   constructor({ nodeId, cluster, webhooks, caFile }: WebhooksOptions, ports: WebhooksPorts) {
-    const { clock, requests, callerOf = url => new WebhookCaller(url, clock) } = ports
+    const { clock, requests, callerOf = (url: string) => new WebhookCaller(url, clock) } = ports
     const transfer = new BacklogTransfer(requests, (name, batch) => this.#adopt(name, batch))
     this.otherRequests = transfer.otherRequests
     this.#caFile = caFile
