@@ -28,10 +28,15 @@ class Disk extends MemoryStore {
 
   constructor(rows = new Map<string, Uint8Array>()) {
     super({
-      clock: { defer: task => void (this.stalled?.push(task) ?? queueMicrotask(task)) },
+      clock: { defer: task => this.#defer(task) },
       entries: rows,
     })
     this.rows = rows
+  }
+
+  #defer(commit: () => void): void {
+    if (this.stalled === undefined) queueMicrotask(commit)
+    else this.stalled.push(commit)
   }
 
   override append(batch: readonly StoreOperation[]): number {
