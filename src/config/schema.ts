@@ -290,7 +290,7 @@ export const configSchema = z.strictObject({
     drainTimeoutMs: integer(0, MS_MAX)
       .optional()
       .describe(
-        'maximum time that a stopping node spends migrating its clients and sessions to other nodes; 0 disables the drain. If unset: 30 s, extended to at most ten minutes while connected clients keep moving',
+        'maximum time that a stopping node spends migrating its clients and sessions to other nodes; 0 disables the drain. If unset: 30 s, extended to at most ten minutes while connected clients or long queues keep moving',
       ),
     serverReference: z
       .string()
