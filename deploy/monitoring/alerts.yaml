@@ -205,6 +205,12 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is low on disk space or heap and refuses to store new data'
           runbook: A node is low on memory or disk space
+      - alert: GrapevineSessionsEndedEarly
+        expr: increase(grapevine_mqtt_sessions_ended_early_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has ended sessions that were offline for over seven days, to make room'
+          runbook: Offline sessions end early
       - alert: GrapevineCertificateExpires
         expr: (grapevine_mqtt_certificate_expires_seconds > 0) - time() < 7 * 86400 or (grapevine_admin_certificate_expires_seconds > 0) - time() < 7 * 86400
         for: 10m

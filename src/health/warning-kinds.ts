@@ -41,6 +41,7 @@ export const WARNING_KINDS = {
   'clock-behind': warning('GrapevineClockBehind', 'a-clock-jumps'),
   certificate: warning('GrapevineCertificateRenewalDue', 'a-tls-certificate-expires'),
   'etcd-certificate': warning('GrapevineEtcdCertificateExpires', 'an-etcd-certificate-expires'),
+  'sessions-ended-early': warning('GrapevineSessionsEndedEarly', 'offline-sessions-end-early'),
   'queue-unconsumed': warning('GrapevineQueueIdle', 'a-durable-queue-is-backing-up'),
   'connector-failing': warning('GrapevineConnectorFailing', 'a-connector-is-backing-up'),
   'settings-differ': warning('GrapevineSettingsDiffer', 'settings-differ-between-nodes'),

@@ -45,6 +45,8 @@ describe('The lifetime of offline sessions in a cluster', function () {
       for (const { nodeId } of world.nodes) world.capacityOf(nodeId).level = 'tight'
       for (let i = 0; i < 4; i++) await pass(60_000)
       assert.deepEqual(held(), ['recent'])
+      const findings = world.nodes.flatMap(({ broker }) => broker?.healthReport().findings ?? [])
+      assert.equal(findings.filter(({ kind }) => kind === 'sessions-ended-early').length, 1)
     })
 
   it('frees space in etcd before it refuses new sessions, and spares those with messages', async () => {

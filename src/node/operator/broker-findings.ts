@@ -3,11 +3,16 @@ import { describeRefused } from '../../../coordination/members/unsupported-membe
 import { FENCE_NEEDED } from '../../../coordination/peer-leases/unfenced-incarnations.ts'
 import { memberLimitWarning } from '../../../core/member-limit.ts'
 import type { Finding } from '../../health/health-report.ts'
+import type { SessionRegistry } from '../../mqtt/session/session-registry.ts'
 import type { BrokerPorts } from '../broker-ports.ts'
 
 const NEAR_QUOTA = 'etcd is at or near its quota, so new persistent sessions are refused'
 const OVERLOADED = 'overloaded, so new connections wait for a second or more'
 const SATURATED = 'overloaded, so the event loop is repeatedly delayed by more than 100 ms'
+
+export function sessionFindings({ abandoned: { warning } }: SessionRegistry): Finding[] {
+  return warning === undefined ? [] : [{ kind: 'sessions-ended-early', detail: warning }]
+}
 
 /** Returns the problems of a broker that no readiness check reports. */
 export function brokerFindings(
