@@ -16,7 +16,6 @@ interface Boot {
   readonly leaseTtlMs?: number
   readonly env?: NodeJS.ProcessEnv
   readonly auth?: object
-  readonly queues?: object
   readonly mesh?: { readonly host: string; readonly port: number; readonly announce: readonly string[] }
 }
 
@@ -41,7 +40,7 @@ export function nodeLossCluster() {
 
   async function boot(
     id: string,
-    { zone, heapMib, workers, leaseTtlMs = 3000, mesh, auth, queues, env, ...sessions }: Boot = {},
+    { zone, heapMib, workers, leaseTtlMs = 3000, mesh, auth, env, ...sessions }: Boot = {},
   ): Promise<void> {
     const home = join(directory, id)
     await mkdir(home, { recursive: true })
@@ -55,14 +54,7 @@ export function nodeLossCluster() {
       id,
       await BrokerProcess.start(
         home,
-        {
-          node,
-          coordination,
-          sessions,
-          ...(mesh && { mesh }),
-          ...(auth && { auth }),
-          ...(queues && { queues }),
-        },
+        { node, coordination, sessions, ...(mesh && { mesh }), ...(auth && { auth }) },
         heap,
         env,
       ),

@@ -22,6 +22,15 @@ describe('enqueue times', () => {
     assert.equal(restarted.next(), 5_000_003)
   })
 
+  it('stay as they are for a migrated message whose successors are on disk only', () => {
+    const times = new EnqueueTimes({ wallNow: () => 5000 })
+    times.next()
+    const publication = withMetadata(legacy, { enqueuedUs: 1_000_000 })
+    const record = { position: 0, qos: 1, retain: false, subscriptionIdentifiers: [], publication } as const
+    assert.equal(metadataOf(times.place(record, undefined, false).publication).enqueuedUs, 1_000_000)
+    assert.equal(metadataOf(times.place(record, undefined, true).publication).enqueuedUs, 5_000_000)
+  })
+
   it('exceed the lower bound that watermark() returned earlier, even if the wall clock was set back since', () => {
     let wallMs = 5000
     const times = new EnqueueTimes({ wallNow: () => wallMs })

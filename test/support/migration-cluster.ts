@@ -76,6 +76,8 @@ export class MigrationNode {
   readonly groups = new Map<string, ReadonlyMap<NodeId, number>>()
   /** Nodes whose subscriptions this node does not know yet. */
   readonly unknownNodes: NodeId[] = []
+  /** A test changes its flags to simulate a shortage. */
+  readonly room = { ...unlimitedCapacity }
   /** All outgoing forward frames pass through this gate. */
   readonly gate: ForwardGate
   disk: SimDisk
@@ -124,7 +126,7 @@ export class MigrationNode {
         clock,
         timeline,
         logger: silentLogger,
-        room: unlimitedCapacity,
+        room: this.room,
         diskShare,
       },
       { acceptTimeoutMs: ACCEPT_TIMEOUT_MS, outboxMessagesMax: 100_000, outboxBytesMax: 1024 ** 3 },
@@ -163,7 +165,7 @@ export class MigrationNode {
         timeline,
         random: new SeededRandom(incarnation + 1),
         logger: silentLogger,
-        room: unlimitedCapacity,
+        room: this.room,
         diskShare,
         journal: this.journal,
         retainedJournal: new StoreRetainedJournal(writer),

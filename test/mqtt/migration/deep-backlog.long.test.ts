@@ -143,6 +143,24 @@ describe('A migrating session with a backlog that is too long for memory', funct
     await assertCompleteOn('b')
   })
 
+  it('takes its backlog only as fast as its client receives it, while its node is short of space', async () => {
+    await publish(COUNT)
+    Object.assign(node('b').room, { lacksHeadroom: true, isCritical: true })
+    await connect('b')
+    await advance(2000)
+    assert(queuedOn('b') < COUNT / 4)
+    await assertCompleteOn('b')
+  })
+
+  it('is sent in one snapshot to a node that cannot merge the backlogs of two owners', async () => {
+    await migrateHalfway()
+    node('b').transport.capabilities.supports = (_nodeId, capability) => capability !== 'mergedBacklogs'
+    const queued = queuedOn('b')
+    pauseTail('b', 'c', 0)
+    await connect('c')
+    assert(queuedOn('c') >= queued)
+  })
+
   it('migrates again within a minute of its arrival', async () => {
     await publish(COUNT)
     await connect('b')
