@@ -1,8 +1,8 @@
 import { availableParallelism, totalmem } from 'node:os'
 import { type NodeConfig, WORKERS_MAX } from './schema.ts'
 
-/** Minimum memory per worker: an idle process plus a modest number of clients. A single worker may start with less. */
-export const WORKER_BYTES_MIN = 192 * 2 ** 20
+/** The memory in which a worker can serve a load. An idle one takes about 100 MiB. */
+export const WORKER_BYTES = 256 * 2 ** 20
 
 export interface Machine {
   readonly cores: number
@@ -30,5 +30,5 @@ export function firstClientWorker({ node }: Pick<NodeConfig, 'node'>): number {
 }
 
 export function workersInMemory({ memoryBytes }: Machine): number {
-  return Math.max(1, Math.floor(memoryBytes / WORKER_BYTES_MIN))
+  return Math.max(1, Math.floor(memoryBytes / WORKER_BYTES))
 }

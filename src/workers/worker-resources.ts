@@ -1,8 +1,10 @@
-import { type Machine, WORKER_BYTES_MIN, workersInMemory } from '../config/worker-count.ts'
+import { type Machine, workersInMemory } from '../config/worker-count.ts'
 import { configError } from '../../core/errors.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { RAISE_FILE_LIMIT_HINT } from '../listeners/open-files.ts'
 
+/** With less memory per worker, an idle node is nearly full. A single worker may start with less. */
+const WORKER_BYTES_MIN = 192 * 2 ** 20
 /** Descriptors that a worker needs for itself and a few clients, excluding its links to other workers. */
 const OWN_FILES = 128
 /** Descriptors budgeted for the links from one worker to another. */
@@ -16,7 +18,7 @@ export function checkWorkerResources(
 ): void {
   const { cores, memoryBytes, filesMax } = machine
   const mib = (bytes: number): string => `${Math.floor(bytes / 2 ** 20)} MiB`
-  if (count > workersInMemory(machine))
+  if (count > Math.max(1, memoryBytes / WORKER_BYTES_MIN))
     throw configError(
       `node.workers: ${count} workers need at least ${mib(count * WORKER_BYTES_MIN)} of memory, but the node has ${mib(memoryBytes)}; set ${workersInMemory(machine)} or auto, or give the node more memory`,
     )

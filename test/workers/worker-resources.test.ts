@@ -11,7 +11,7 @@ describe('The number of workers', () => {
   it('equals the core count with "auto", but is limited by memory and is at most 64', () => {
     const config = parseConfig({ auth: { anonymous: true }, node: { workers: 'auto' } })
     const on = (cores: number, gib: number): number => workerCount(config, { cores, memoryBytes: gib * GIB })
-    assert.deepEqual([on(4, 16), on(64, 2), on(8, 0.1), on(192, 512)], [4, 10, 1, 64])
+    assert.deepEqual([on(4, 16), on(64, 2), on(8, 0.1), on(192, 512)], [4, 8, 1, 64])
   })
 
   it('is refused with advice if memory or open files are insufficient', () => {
@@ -23,6 +23,10 @@ describe('The number of workers', () => {
       () => checkWorkerResources(64, { ...machine, filesMax: 1024 }, silentLogger),
       /needs at least 1152 open files, but the limit is 1024; .*ulimit -n/,
     )
+  })
+
+  it('may exceed what "auto" chooses, down to 192 MiB per worker', () => {
+    assert.doesNotThrow(() => checkWorkerResources(4, { ...machine, memoryBytes: 0.75 * GIB }, silentLogger))
   })
 
   it('may exceed the core count, with a warning', () => {

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { connect as connectTls } from 'node:tls'
 import { generate, type Packet } from 'mqtt-packet'
 import { stringify } from 'yaml'
-import { WORKER_BYTES_MIN } from '../../../src/config/worker-count.ts'
+import { WORKER_BYTES } from '../../../src/config/worker-count.ts'
 import { loadAddon } from '../../../src/listeners/native/addon.ts'
 import { Authority } from '../../support/authority.ts'
 import { BrokerProcess } from '../../support/broker-process.ts'
@@ -43,7 +43,7 @@ for (const workers of [1, 2])
     let bystander: RawClient
 
     before(async function () {
-      group = MemoryCgroup.create((workers * WORKER_BYTES_MIN) / 2 ** 20)
+      group = MemoryCgroup.create((workers * WORKER_BYTES) / 2 ** 20)
       if (group === undefined) return this.skip()
       directory = await mkdtemp(join(tmpdir(), 'grapevine-container-'))
       const { certFile, keyFile } = new Authority(directory, 'ca').issue('/CN=localhost')
@@ -74,7 +74,7 @@ for (const workers of [1, 2])
     afterEach(async () => {
       await bystander.settle()
       for (const socket of sockets.splice(0)) socket.destroy()
-      assert.doesNotMatch(broker.stderr, /storage\.full|SIGKILL/)
+      assert.deepEqual(broker.stderr.match(/^.*(storage\.full|SIGKILL).*$/gm), null)
     })
 
     after(async () => {
