@@ -97,7 +97,9 @@ describe('OutputBuffer', () => {
   it('keeps only a few buffers of a client that never catches up', () => {
     const pool = new BufferPool()
     let keptCount = 0
-    pool.release = () => void keptCount++
+    pool.release = () => {
+      keptCount++
+    }
     const client = new MemoryClient(5)
     client.isStalled = true
     const output = new OutputBuffer(pool)

@@ -24,7 +24,10 @@ export class MemoryCgroup {
       return undefined
     }
     const limitFile = join(directory, version1 === undefined ? 'memory.max' : 'memory.limit_in_bytes')
-    if (!existsSync(limitFile)) return void rmdirSync(directory)
+    if (!existsSync(limitFile)) {
+      rmdirSync(directory)
+      return undefined
+    }
     writeFileSync(limitFile, String(limitMib * 2 ** 20))
     return new MemoryCgroup(directory)
   }

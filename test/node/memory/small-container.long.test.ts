@@ -19,6 +19,14 @@ import { u32 } from '../../support/raw-packet.ts'
 const TRANSPORTS = ['tcp', 'node', 'native', 'ws'] as const
 type Transport = (typeof TRANSPORTS)[number]
 
+interface Viewers {
+  readonly qos: 0 | 1
+  readonly clean: boolean
+  readonly count: number
+  readonly frameCount: number
+  readonly keepsReading?: boolean
+}
+
 const FRAME = Buffer.alloc(64_000)
 const UPGRADE =
   'GET /mqtt HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\n' +
@@ -111,11 +119,9 @@ for (const workers of [1, 2])
       return lines.reduce((sum, [, count]) => sum + Number(count), 0)
     }
 
-    /** Subscribes viewers that then stop reading, and sends `frameCount` frames to each. */
-    async function stallViewers(
-      transport: Transport,
-      { qos, clean, count, frameCount }: { qos: 0 | 1; clean: boolean; count: number; frameCount: number },
-    ): Promise<string[]> {
+    /** Subscribes viewers, and sends `frameCount` frames to each. Returns their client ids. */
+    async function stream(transport: Transport, viewers: Viewers): Promise<string[]> {
+      const { qos, clean, count, frameCount, keepsReading = false } = viewers
       const names = Array.from({ length: count }, (_, index) => `${transport}-${qos}-${clean}-${index}`)
       for (const topic of names) {
         const socket = await open(transport, topic, clean)
@@ -123,7 +129,7 @@ for (const workers of [1, 2])
           socket,
           encode(transport, { cmd: 'subscribe', messageId: 1, subscriptions: [{ topic, qos }] }),
         )
-        socket.pause()
+        if (!keepsReading) socket.pause()
       }
       const camera = await connectClient('camera')
       for (let frame = 0; frame < frameCount; frame++) {
@@ -135,12 +141,17 @@ for (const workers of [1, 2])
       return names
     }
 
+    it('sheds nobody while a gigabyte flows to viewers that read', async () => {
+      await stream('tcp', { qos: 0, clean: true, count: 40, frameCount: 400, keepsReading: true })
+      assert.equal(await shedCount(), 0)
+    })
+
     const scenarios = workers === 1 ? TRANSPORTS : (['tcp'] as const)
     for (const transport of scenarios) {
       for (const qos of [0, 1] as const)
         it(`sheds viewers that stop reading at QoS ${qos}: ${transport}`, async () => {
           const before = await shedCount()
-          await stallViewers(transport, { qos, clean: true, count: 40 * workers, frameCount: 170 })
+          await stream(transport, { qos, clean: true, count: 40 * workers, frameCount: 170 })
           assert((await shedCount()) > before)
         })
 
@@ -159,7 +170,7 @@ for (const workers of [1, 2])
 
     it('keeps the messages of persistent sessions whose clients it sheds', async () => {
       const before = await shedCount()
-      const names = await stallViewers('tcp', { qos: 1, clean: false, count: 100 * workers, frameCount: 40 })
+      const names = await stream('tcp', { qos: 1, clean: false, count: 100 * workers, frameCount: 40 })
       assert((await shedCount()) > before)
       for (const clientId of names) {
         const viewer = await connectClient(clientId, false)
