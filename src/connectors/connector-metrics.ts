@@ -28,7 +28,7 @@ export function connectorMetrics(status: ConnectorStatus): Metric[] {
     metric(
       'backlog_bytes_max',
       maxBytes,
-      'Size of the backlog beyond which its oldest messages are dropped.',
+      'Size limit of the backlog: its maxBytes, or its share of the disk.',
     ),
     metric('oldest_seconds', (queue.oldestMs ?? 0) / 1000, 'Age of the oldest message in the backlog.'),
     metric('inflight_messages', inflight, 'Messages that await the acknowledgement of the destination.'),

@@ -30,7 +30,7 @@ describe(`backlogs of ${COUNT} messages on nodes with ${MEMORY_MIB} MiB @soak`, 
   const queuedOn = async (nodeId: string): Promise<number> =>
     (await lab.metric(nodeId, 'grapevine_mqtt_queued_messages')) ?? NaN
   const sinkBacklogOn = async (nodeId: string): Promise<number> =>
-    (await lab.metric(nodeId, 'grapevine_connector_backlog_messages{connector="lake"}')) ?? 0
+    (await lab.metric(nodeId, 'grapevine_connector_backlog_messages{connector="lake",partition="0"}')) ?? 0
 
   /** Waits until the nodes hold exactly `count` messages, and have replicated them. */
   async function settled(count = 3 * COUNT, nodeIds = NODES): Promise<void> {
