@@ -169,8 +169,8 @@ describe('A migrating session with a backlog that is too long for memory', funct
     await assertCompleteOn('c')
   })
 
-  for (const path of ['c', 'ca', 'cb', 'cabc'])
-    it(`migrates on to ${[...path].join(', then ')} while its backlog is in transit`, async () => {
+  for (const path of [['c'], ['c', 'a'], ['c', 'b'], ['c', 'a', 'b', 'c']])
+    it(`migrates on to ${path.join(', then ')} while its backlog is in transit`, async () => {
       const resume = await migrateHalfway()
       for (const nodeId of path) {
         await connect(nodeId)
