@@ -21,6 +21,8 @@ export const capabilities = {
   mergedBacklogs: { protocolLevel: 5 },
   /** The member accepts the waiting webhook events of a member that drains or has failed. */
   webhookHandover: { protocolLevel: 5 },
+  /** The member responds to ASK_SPACE frames (routing/WIRE.md). */
+  orphanSpace: { protocolLevel: 5 },
 } satisfies Record<string, Requirement>
 
 export type Capability = keyof typeof capabilities

@@ -375,8 +375,8 @@ export const limits = {
   gapsMax: 2 * INCARNATIONS_MAX,
   /** Shared-subscription messages of ended sessions redistributed per event-loop turn; the turn's last batch may exceed it. */
   orphanedMessagesPerTurnMax: 256,
-  /** Shared-subscription messages of one ended session that are redistributed before waiting for their acceptance. */
-  orphanedPageMessagesMax: 64,
+  /** Shared-subscription messages of one session that are redistributed before waiting for their acceptance. */
+  orphanedPageMessagesMax: 256,
   /** Time without an acknowledgement, or without reading, after which a member of a shared subscription is skipped. */
   sharedStallMs: 2000,
   /** Like `sharedStallMs`, under `sticky` and `hash-topic`, where skipping a member costs the order of its keys. */

@@ -77,7 +77,7 @@ export class MeshRouter implements PublishRouter {
     this.interestedIn = publication => interestedIn(remote, publication, isForPart)
     this.#offers = new QueueOffers({ local, forwarder, interestedIn: this.interestedIn })
     const match = this.#matched.bind(this)
-    this.moves = new SharedMovePlanner({ local, shared, match, queries: forwarder.demand })
+    this.moves = new SharedMovePlanner({ local, shared, match, remote, queries: forwarder.demand })
   }
 
   /** Called when the node has joined. Publications get ids from then on. */

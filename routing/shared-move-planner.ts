@@ -4,8 +4,15 @@
  * Invariant: a message is assigned only to a node that has demand for it, so nothing moves while all members are busy.
  */
 import type { NodeId } from '../core/ids.ts'
-import type { LocalDelivery, MoveDecision, MovePlanner, SharedTarget } from '../core/ports/routing.ts'
+import type {
+  GroupMessages,
+  LocalDelivery,
+  MoveDecision,
+  MovePlanner,
+  SharedTarget,
+} from '../core/ports/routing.ts'
 import { packetBytesOf, type Publication } from '../core/publication.ts'
+import type { BacklogEntry } from '../core/shared-members.ts'
 import { localDemand, type DemandQueries } from './forward/demand-queries.ts'
 import type { MatchedGroup, SharedGroups } from './index/shared-groups.ts'
 import { fallbackNode } from './index/shared-tickets.ts'
@@ -15,6 +22,7 @@ import type { Demand, DemandQuery, Verdict } from './wire/demand-codec.ts'
 interface PlannerComponents {
   readonly local: LocalRouter
   readonly shared: SharedGroups
+  readonly remote: { readonly unknownNodes: readonly NodeId[] }
   readonly queries: DemandQueries | undefined
   readonly match: (topic: string, target: SharedTarget) => MatchedGroup
 }
@@ -41,11 +49,7 @@ export class SharedMovePlanner implements MovePlanner {
     skippedKeys?: Set<number>,
   ): Promise<readonly MoveDecision[]> {
     const { shared, match } = this.#components
-    const messages = publications.map(each => ({
-      ticket: shared.tickets.predict(each) ?? 0,
-      topic: each.topic,
-      packetBytes: packetBytesOf(each),
-    }))
+    const messages = publications.map(each => this.#entryOf(each))
     const query = { ...target, messages }
     const group = match(messages[0]!.topic, target)
     const active = shared.activeNodes(group)
@@ -53,6 +57,45 @@ export class SharedMovePlanner implements MovePlanner {
     if (this.isKeyed) return this.#planByKey(source, group, query, active, skippedKeys)
     const demands = await this.#ask(active, query)
     return messages.map((_, index) => takeCredit(demands, index))
+  }
+
+  membership(source: LocalDelivery, target: SharedTarget, topic: string): string | undefined {
+    const { shared, match } = this.#components
+    const group = match(topic, target)
+    const active = shared.activeNodes(group)
+    if (active.length === 0) return undefined
+    if (!this.isKeyed) return ''
+    const counts = active.map(nodeId =>
+      nodeId === shared.self ? group.local?.connected : group.remote?.members.get(nodeId),
+    )
+    return [source.isStalled, active, counts].join()
+  }
+
+  async hasSpace(target: SharedTarget, publications: readonly Publication[]): Promise<boolean> {
+    const { shared, match } = this.#components
+    const messages = publications.map(each => this.#entryOf(each))
+    const { remote } = match(messages[0]!.topic, target)
+    const nodeIds = [shared.self, ...(remote?.members.keys() ?? [])]
+    const demands = await this.#ask(nodeIds, { ...target, messages, isForOrphans: true })
+    return messages.every((_, index) => {
+      const verdicts = demands.map(demand => verdictAt(demand, index))
+      return verdicts.includes('yes') || !verdicts.includes('later')
+    })
+  }
+
+  abandon(groups: readonly GroupMessages[]): boolean {
+    const { shared, match, remote } = this.#components
+    const hasMembers = groups
+      .map(({ topic, target }) => match(topic, target))
+      .some(group => (group.local?.size ?? 0) + (group.remote?.members.size ?? 0) > 0)
+    if (hasMembers || remote.unknownNodes.length > 0) return false
+    for (const { count } of groups) shared.stats.nobody += count
+    return true
+  }
+
+  #entryOf(publication: Publication): BacklogEntry {
+    const ticket = this.#components.shared.tickets.predict(publication) ?? 0
+    return { ticket, topic: publication.topic, packetBytes: packetBytesOf(publication) }
   }
 
   /** Moves each message to the member that would get it if it were published now. */

@@ -64,6 +64,8 @@ export interface LocalDelivery {
   readonly isCongested?: boolean
   /** True if messages beyond `demand` would wait on disk, in a queue that is less than half full. */
   readonly canStoreBacklog?: boolean
+  /** True if the queue has space for a page of orphaned messages, and with a connected client also for live ones. */
+  readonly canTakeOrphans?: boolean
   /**
    * True if the session can queue this QoS ≥ 1 publication without dropping another. A durable queue also returns true for a publication
    * that it must not refuse, such as one for another partition.
@@ -122,10 +124,20 @@ export interface SharedGroup {
   ownerOf(message: BacklogEntry): LocalDelivery | undefined
   /** Returns the members that can be sent a message immediately. */
   readyMembers(): LocalSubscription[]
+  /** Whether a member that `mayTakeOver` the message, connected or not, `canTakeOrphans`. Undefined if there is no such member. */
+  hasSpaceFor(message: BacklogEntry): boolean | undefined
 }
 
 /** The decision on a waiting shared-subscription message: move it to a node, skip it, or ask again soon because the members are busy. */
 export type MoveDecision = { readonly nodeId: NodeId } | 'stay' | 'wait'
+
+/** A number of messages of one shared subscription. */
+export interface GroupMessages {
+  readonly target: SharedTarget
+  /** The topic of one of the messages, with which routing finds the group. */
+  readonly topic: string
+  readonly count: number
+}
 
 /** Finds other members for the messages that wait in a member's session (PROTOCOL 12.6). */
 export interface MovePlanner {
@@ -141,6 +153,15 @@ export interface MovePlanner {
     publications: readonly Publication[],
     skippedKeys?: Set<number>,
   ): Promise<readonly MoveDecision[]>
+  /**
+   * Returns a value that changes when the keys of the group may have changed their members, or undefined if no member is working. `topic`
+   * is that of any of the group's messages.
+   */
+  membership(source: LocalDelivery, target: SharedTarget, topic: string): string | undefined
+  /** Resolves with false if one of these orphaned messages, of which there must be at least one, could only go to full or unreachable members. */
+  hasSpace(target: SharedTarget, publications: readonly Publication[]): Promise<boolean>
+  /** Returns true if none of these groups has a member left, and then counts their messages as dropped. */
+  abandon(groups: readonly GroupMessages[]): boolean
 }
 
 /** Member counts of a shared subscription on this node. */

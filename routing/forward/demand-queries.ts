@@ -30,14 +30,16 @@ export class DemandQueries {
     this.#components = components
   }
 
-  /** Resolves with undefined if the node does not respond. */
+  /** Resolves with undefined if the node does not respond. A node that cannot report its space reports its demand, which is less. */
   async ask(nodeId: NodeId, query: DemandQuery): Promise<Demand | undefined> {
     const { transport, clock } = this.#components
     for (const [paused, untilMs] of this.#pausedUntilMs)
       if (clock.now() >= untilMs) this.#pausedUntilMs.delete(paused)
     if (this.#pausedUntilMs.has(nodeId)) return undefined
     const id = ++this.#lastId
-    if (!transport.send(nodeId, 'forward', encodeDemandQuery(id, query))) return undefined
+    const isForOrphans = query.isForOrphans === true && transport.capabilities.supports(nodeId, 'orphanSpace')
+    if (!transport.send(nodeId, 'forward', encodeDemandQuery(id, { ...query, isForOrphans })))
+      return undefined
     const { promise, resolve } = Promise.withResolvers<Demand | undefined>()
     const timer = clock.schedule(RESPONSE_TIMEOUT_MS, () => resolve(undefined))
     this.#pending.set(id, resolve)
@@ -48,7 +50,7 @@ export class DemandQueries {
     return demand
   }
 
-  /** Handles ASK_DEMAND or DEMAND. Returns false if the frame is malformed. */
+  /** Handles ASK_DEMAND, ASK_SPACE or DEMAND. Returns false if the frame is malformed. */
   take(nodeId: NodeId, frame: Uint8Array): boolean {
     const { transport, local } = this.#components
     if (frame[0] !== frameKind.demand) {
@@ -69,6 +71,11 @@ export class DemandQueries {
 export function localDemand(local: LocalRouter, query: DemandQuery): Demand {
   const { messages } = query
   const group = messages[0] && local.groups(messages[0].topic).find(found => isSame(found, query))
+  if (query.isForOrphans === true) {
+    const spaces = messages.map(message => group?.hasSpaceFor(message))
+    const verdicts = spaces.map(hasSpace => (hasSpace === undefined ? 'no' : hasSpace ? 'yes' : 'later'))
+    return { credit: messages.length, verdicts }
+  }
   if (local.tickets.isKeyed) {
     const owners = messages.map(message => group?.ownerOf(message))
     return { credit: messages.length, verdicts: verdictsOf(owners) }

@@ -44,6 +44,16 @@ export class GroupMembers implements SharedGroup {
     return this.#connected.filter(({ subscriber }) => subscriber.canTakeShared)
   }
 
+  hasSpaceFor(message: BacklogEntry): boolean | undefined {
+    let hasSpace: false | undefined
+    for (const member of this.#members) {
+      if (!mayTakeOver(member, message)) continue
+      if (member.subscriber.canTakeOrphans !== false) return true
+      hasSpace = false
+    }
+    return hasSpace
+  }
+
   ownerOf(message: BacklogEntry): LocalDelivery | undefined {
     const count = this.#connected.length
     for (let step = 0; step < count; step++) {

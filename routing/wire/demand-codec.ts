@@ -1,4 +1,4 @@
-/** The ASK_DEMAND and DEMAND frames (WIRE.md). Decoders return undefined for a malformed frame. */
+/** The ASK_DEMAND, ASK_SPACE and DEMAND frames (WIRE.md). Decoders return undefined for a malformed frame. */
 import { ByteReader, malformed } from '../../core/byte-reader.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
 import type { SharedTarget } from '../../core/ports/routing.ts'
@@ -8,6 +8,8 @@ import { frameKind } from './forward-codec.ts'
 /** Describes waiting messages of one shared subscription. */
 export interface DemandQuery extends SharedTarget {
   readonly messages: readonly BacklogEntry[]
+  /** Set if the messages are orphaned, so that they need only space in a member's queue. */
+  readonly isForOrphans?: boolean
 }
 
 /** In the order of their codes. `later` means that the members which the message could go to are busy. */
@@ -22,11 +24,15 @@ export interface Demand {
 }
 
 export function isDemandFrame(kind: number | undefined): boolean {
-  return kind === frameKind.askDemand || kind === frameKind.demand
+  return kind === frameKind.askDemand || kind === frameKind.askSpace || kind === frameKind.demand
 }
 
-export function encodeDemandQuery(id: number, { group, filter, messages }: DemandQuery): Uint8Array {
-  const writer = new ByteWriter().uint8(frameKind.askDemand).uint64(id).text(group).text(filter)
+export function encodeDemandQuery(
+  id: number,
+  { group, filter, messages, isForOrphans }: DemandQuery,
+): Uint8Array {
+  const kind = isForOrphans === true ? frameKind.askSpace : frameKind.askDemand
+  const writer = new ByteWriter().uint8(kind).uint64(id).text(group).text(filter)
   for (const { ticket, topic, packetBytes } of messages) writer.uint32(ticket).text(topic).uint32(packetBytes)
   return writer.bytes()
 }
@@ -34,6 +40,7 @@ export function encodeDemandQuery(id: number, { group, filter, messages }: Deman
 export function decodeDemandQuery(frame: Uint8Array): (DemandQuery & { readonly id: number }) | undefined {
   return new ByteReader(frame.subarray(1)).readAll(reader => ({
     id: reader.uint64(),
+    ...(frame[0] === frameKind.askSpace && { isForOrphans: true }),
     group: reader.text(),
     filter: reader.text(),
     messages: reader.list(() => ({

@@ -35,6 +35,8 @@ export const frameKind = {
   hasSpace: 17,
   /** Asks which waiting messages of a shared subscription the members on the peer could take. A `demand` frame responds. */
   askDemand: 20,
+  /** Like `askDemand`, but asks whether any member, connected or not, has space for orphaned messages. */
+  askSpace: 21,
   demand: 19,
 } as const
 

@@ -75,8 +75,7 @@ export class BrokerDirectory implements Feature {
   /** Call once all stored messages are restored. `storedAtMs` is the wall clock time at which the node's store was last in use. */
   restored(storedAtMs: number): void {
     this.#retainedPurge.eraseMissed(this.#users.cache, storedAtMs)
-    const { isObsolete } = this.deletions
-    if (isObsolete !== undefined) this.#broker.mqtt.sessions.orphans.discard(isObsolete)
+    this.#broker.mqtt.sessions.orphans.discard(tenant => this.deletions.isMissed(tenant))
     this.deletions.follow()
   }
 

@@ -16,6 +16,7 @@ import { newMqttStats } from './mqtt-stats.ts'
 import type { MqttOptions } from './mqtt-options.ts'
 import { OwnPublications } from './own-publications.ts'
 import { PresenceEvents } from './presence-events.ts'
+import { QueueTrimmer } from './session/queue-trimmer.ts'
 import { QueueReader } from './session/queue-reader.ts'
 import { OutputScheduler } from './connection/output-scheduler.ts'
 import { RefusedRequests } from './connection/refused-requests.ts'
@@ -59,6 +60,7 @@ export class MqttBroker {
   readonly #reader: QueueReader
   readonly #options: MqttOptions
   readonly #scheduler: OutputScheduler
+  readonly #trimmer: QueueTrimmer
   #retainedSweep: Timer
   readonly #access: CurrentAccess
   #sys: SysTopics | undefined
@@ -73,6 +75,7 @@ export class MqttBroker {
     this.slow = new SlowSubscribers(ports)
     this.windows = new InflightWindows(options, this.stats.queued)
     this.#reader = new QueueReader(ports)
+    this.#trimmer = new QueueTrimmer(ports)
     const { stats, ended, slow } = this
     const shared = {
       ...rest,
@@ -81,6 +84,8 @@ export class MqttBroker {
       ended,
       slow,
       sharedRecipients: new Set<string>(),
+      passOnDenied: (clientId: string) => this.sessions.orphans.takeDenied(this.sessions.held.get(clientId)!),
+      trimmer: this.#trimmer,
       access: this.#access,
       scheduler: this.#scheduler,
     }
@@ -267,6 +272,7 @@ export class MqttBroker {
     this.sessions.stop()
     this.ended.summarize(true)
     this.#reader.stop()
+    this.#trimmer.stop()
   }
 
   /** All nodes sweep on the minute and drop the same tombstones. Otherwise their checksums would differ whenever deletions are frequent. */

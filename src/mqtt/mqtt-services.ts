@@ -21,6 +21,7 @@ import type { SessionOwnership } from '../../core/ports/session-ownership.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import type { BufferPool } from './connection/buffer-pool.ts'
 import type { ConnectMemory } from './connection/connect-memory.ts'
+import type { QueueTrimmer } from './session/queue-trimmer.ts'
 import type { QueueReader } from './session/queue-reader.ts'
 import type { OutputScheduler } from './connection/output-scheduler.ts'
 import type { SlowSubscribers } from './session/slow-subscribers.ts'
@@ -90,6 +91,9 @@ export interface MqttServices extends NodeServices {
   readonly repeats: RepeatPort
   /** The sessions that have been given a shared-subscription message since the last check of `SharedMemberMonitor`. */
   readonly sharedRecipients: Set<string>
+  readonly trimmer: QueueTrimmer
+  /** Calls `OrphanedMessages.takeDenied`, which then lets the session send its other messages. */
+  readonly passOnDenied: (clientId: ClientId) => void
   readonly ended: ConnectionEndLog
   readonly reader: QueueReader
   /** The part of `QueuePort` that is told when a consumer connects, disconnects or changes its subscriptions, or a session is lost. */

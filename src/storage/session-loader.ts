@@ -14,6 +14,7 @@ import type {
 } from '../../core/ports/storage/session-journal.ts'
 import type { StorePage } from '../../core/ports/storage/store.ts'
 import { queuedBytes, type MessageId, type Publication } from '../../core/publication.ts'
+import { SharedSpans } from '../../core/shared-spans.ts'
 import { corrupt } from './record-seal.ts'
 import {
   clientOfPlainKey,
@@ -49,6 +50,7 @@ interface PartialSession extends StoredSession {
     readonly positions: PositionSet
     bytes: number
     readonly ids: MessageId[]
+    shared: SharedSpans | undefined
     last?: Publication
     overlap?: QueuedId[]
   }
@@ -171,11 +173,12 @@ export class SessionLoader {
       case 'subscription':
         throw corrupt(key, 'its client id is not encoded as the journal encodes it')
       case 'queued': {
-        if (isTombstone(stored)) return this.#addDeleted(rows, decodeQueueEntry(key, value, parsed.position))
+        if (isOver || isTombstone(stored))
+          return this.#addUnloaded(rows, decodeQueueEntry(key, value, parsed.position))
         const row = decodeQueueEntry(key, value, parsed.position)
-        const isHead = isOver || this.#isInHead(stored)
+        const isHead = this.#isInHead(stored)
         if (!('isReleased' in row)) this.#queueBytes += bytesOf(row)
-        const isWhole = isHead || 'isReleased' in row || row.target !== undefined
+        const isWhole = isHead || 'isReleased' in row
         const entry = 'reference' in row ? this.#resolve(rows, row, isWhole) : row
         if (isWhole) stored.queue.push(entry)
         else {
@@ -200,7 +203,8 @@ export class SessionLoader {
     }
   }
 
-  #addDeleted(rows: SessionRows, row: QueueRow): void {
+  /** Only indexes a message of an orphan set or a tombstone. */
+  #addUnloaded(rows: SessionRows, row: QueueRow): void {
     if ('reference' in row) this.#resolve(rows, row, false)
     rows.addPosition(row.position)
   }
@@ -219,12 +223,14 @@ function bytesOf(row: QueuedRecord | ReferringRow): number {
 }
 
 function addToRest(loaded: PartialSession, row: QueuedRecord | ReferringRow): void {
-  const { position, publication } = row
-  const rest = (loaded.rest ??= { positions: new PositionSet(), bytes: 0, ids: [] })
+  const { position, publication, target } = row
+  const rest = (loaded.rest ??= { positions: new PositionSet(), bytes: 0, ids: [], shared: undefined })
   rest.positions.add(position)
   rest.bytes += bytesOf(row)
   if (loaded.session.queue !== undefined) rest.last = publication
-  if (publication.id === undefined) return
+  if (target !== undefined) (rest.shared ??= new SharedSpans()).add(target, publication.topic, position)
+  // The id of a shared subscription's copy must not mark the copy for the ordinary subscriptions as received.
+  if (publication.id === undefined || target !== undefined) return
   const hasMoved = (loaded.session.watermarks ?? loaded.session.watermarkGroup) !== undefined
   if (loaded.session.queue !== undefined) {
     rest.ids.push(publication.id)

@@ -1,8 +1,7 @@
-import { PositionSet } from '../../core/collections/position-set.ts'
 import type { MessageId } from '../../core/publication.ts'
 import type { ClientId } from '../../core/ids.ts'
 import type {
-  OrphanSetId,
+  OrphanSet,
   FilterSource,
   KnownRecord,
   ReceivedRecord,
@@ -26,7 +25,6 @@ import { corrupt } from './record-seal.ts'
 import {
   clientPrefix,
   knownKey,
-  queuedKey,
   receivedKey,
   sessionKey,
   SESSIONS_PREFIX,
@@ -42,6 +40,7 @@ import {
 } from './session-record-codec.ts'
 import { SessionLoader, type LoadedSession } from './session-loader.ts'
 import { RowsByClient, SessionRows } from './session-rows.ts'
+import { StoredOrphans } from './stored-orphans.ts'
 import { StoreWatermarkArchive } from './store-watermark-archive.ts'
 
 /**
@@ -62,10 +61,8 @@ export class StoreSessionJournal implements SessionJournal {
   readonly #deleted: DeletedQueues
   readonly #rows: RowsByClient
   readonly #staged = new Map<ClientId, SessionRows>()
-  readonly #orphanSets = new Map<OrphanSetId, SessionRows>()
   /** By client id, the key slots (see `Slot`) that hold orphaned shared-subscription messages or a tombstone. */
   readonly #endedSlots = new Map<ClientId, Set<Slot>>()
-  #lastOrphanSet: OrphanSetId = 0
 
   /** `secret`: 32 random bits, so that clients cannot choose ids whose hashes collide. */
   constructor(writer: JournalWriter, secret = 0) {
@@ -157,56 +154,41 @@ export class StoreSessionJournal implements SessionJournal {
     }
   }
 
-  endWithOrphans(record: SessionRecord, positions: readonly number[]): OrphanSetId {
+  endWithOrphans(record: SessionRecord, excluded: readonly number[]): OrphanSet {
     const { clientId } = record
     const rows = this.#existing(clientId)
-    const kept = new PositionSet(positions)
-    for (const position of kept) rows.positions?.delete(position)
-    const others = rows.deletes().slice(1)
+    const left = new SessionRows(clientId, rows.slot)
     const key = sessionKey(rows.prefix)
     const put = { type: 'put', key, value: encodeSession(key, record, { isOver: true }) } as const
+    this.#writeEnd(clientId, () => {
+      this.#writer.write([put, ...rows.deletesBesideQueue()])
+      for (const position of excluded) this.#queues.delete(rows, position)
+    })
+    left.positions = rows.positions
     this.#rows.delete(clientId)
-    this.#writeEnd(clientId, () => this.#writer.write([put, ...others]))
-    const left = new SessionRows(clientId, rows.slot)
-    left.positions = kept
     this.payloads.releaseAll(rows, left)
     return this.#addOrphanSet(left)
   }
 
-  leave(record: SessionRecord, messages: readonly QueuedRecord[]): OrphanSetId {
-    const { clientId } = record
-    const rows = new SessionRows(clientId, this.#freeSlot(clientId))
+  newOrphanSet(record: SessionRecord): OrphanSet {
+    const rows = new SessionRows(record.clientId, this.#freeSlot(record.clientId))
     const key = sessionKey(rows.prefix)
     this.#writer.put(key, encodeSession(key, record, { isOver: true }))
-    for (const message of messages) this.#queues.put(rows, message)
     return this.#addOrphanSet(rows)
   }
 
-  dequeueOrphans(id: OrphanSetId, positions: readonly number[]): number {
-    const rows = this.#orphanSets.get(id)
-    if (rows?.positions === undefined) throw new Error(`no orphan set ${id} is in the journal`)
-    const { prefix } = rows
-    const batch: StoreOperation[] = []
-    for (const position of positions) {
-      rows.positions.delete(position)
-      batch.push({ type: 'del', key: queuedKey(prefix, position) })
-    }
-    if (rows.positions.size === 0) {
-      batch.push({ type: 'del', key: sessionKey(prefix) })
-      this.#orphanSets.delete(id)
-      this.#releaseSlot(rows)
-    }
-    const sequence = this.#writer.write(batch)
-    for (const position of positions) this.payloads.release(rows, position)
-    return sequence
-  }
-
-  #addOrphanSet(rows: SessionRows): OrphanSetId {
-    const id = ++this.#lastOrphanSet
-    rows.positions ??= new PositionSet()
-    this.#orphanSets.set(id, rows)
+  #addOrphanSet(rows: SessionRows): OrphanSet {
     this.#holdSlot(rows)
-    return id
+    const deleteRows = (): void => {
+      this.#releaseSlot(rows)
+      this.#writer.atomically(() => this.#deleteRows(rows))
+    }
+    return new StoredOrphans(rows, {
+      writer: this.#writer,
+      queues: this.#queues,
+      payloads: this.payloads,
+      deleteRows,
+    })
   }
 
   #holdSlot({ clientId, slot }: SessionRows): void {

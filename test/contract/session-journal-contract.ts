@@ -490,12 +490,12 @@ export function sessionJournalContract(
       for (const position of [1, 2, 3]) journal.enqueue('c', { ...message(position), target: shared })
       journal.putReceived('c', 7, undefined)
       journal.putWill('c', will())
-      journal.endWithOrphans(session('c'), [1, 3])
+      journal.endWithOrphans(session('c'), [2])
       const [orphanSet, ...others] = await restored()
       assert.deepEqual(others, [])
-      assert.equal(typeof orphanSet?.orphanSet, 'number')
+      assert.deepEqual(orphanSet?.queue, [])
       assert.deepEqual(
-        messages(orphanSet).map(({ position, target }) => [position, target]),
+        (await orphansOf(orphanSet)).map(({ position, target }) => [position, target]),
         [
           [1, shared],
           [3, shared],
@@ -507,28 +507,31 @@ export function sessionJournalContract(
     it('keeps orphaned messages when their ended session is deleted', async () => {
       journal.putSession(session('c'))
       journal.enqueue('c', message(1))
-      journal.endWithOrphans(session('c'), [1])
+      journal.endWithOrphans(session('c'), [])
       journal.deleteSession('c')
       const [orphanSet] = await restored()
-      assert.equal(messages(orphanSet).length, 1)
+      assert.equal(orphanSet?.orphanSet?.size, 1)
     })
 
     it('keeps the orphaned messages of ended sessions until dequeued, separately from later sessions of the client', async () => {
       const bequeathed = [1, 2].map(round => {
         journal.putSession(session('c'))
         for (const position of [round, 9]) journal.enqueue('c', message(position))
-        return journal.endWithOrphans(session('c'), [round, 9])
+        return journal.endWithOrphans(session('c'), [])
       })
       journal.putSession(session('c'))
       journal.enqueue('c', message(5))
       journal.beginStaged(session('c'), { nodeId: 'n', token: { epoch: 1, revision: 3 } })
       journal.stage('c', [{ type: 'entry', entry: message(6), wasSent: false }])
-      journal.dequeueOrphans(bequeathed[0] ?? 0, [9])
+      bequeathed[0]?.remove([9])
       const found = await restored()
       const positionsOf = (stored: StoredSession): number[] =>
         messages(stored).map(({ position }) => position)
       const orphans = found.filter(({ orphanSet }) => orphanSet !== undefined)
-      assert.deepEqual(byName(orphans.map(positionsOf), String), [[1], [2, 9]])
+      const orphaned = await Promise.all(
+        orphans.map(async stored => (await orphansOf(stored)).map(({ position }) => position)),
+      )
+      assert.deepEqual(byName(orphaned, String), [[1], [2, 9]])
       assert.deepEqual(found.filter(({ staged }) => staged !== undefined).map(positionsOf), [[6]])
       assert.deepEqual(
         found
@@ -536,25 +539,31 @@ export function sessionJournalContract(
           .map(positionsOf),
         [[5]],
       )
-      for (const stored of orphans) journal.dequeueOrphans(stored.orphanSet ?? 0, positionsOf(stored))
+      for (const [index, { orphanSet }] of orphans.entries()) orphanSet?.remove(orphaned[index] ?? [])
       journal.activateStaged(session('c'))
       assert.deepEqual((await restored()).map(positionsOf), [[6]])
     })
 
-    it('stores the orphaned shared-subscription messages passed to leave() separately from the queue of the session', async () => {
+    it('stores a new set of orphaned messages separately from the queue of the session, in the order of their addition', async () => {
       journal.putSession(session('c'))
       journal.enqueue('c', message(1))
-      const orphanSet = journal.leave(session('c'), [message(4), message(5)])
-      journal.dequeueOrphans(orphanSet, [4])
+      const orphanSet = journal.newOrphanSet(session('c'))
+      const added = [5, 4, 5].map((position, index) => ({
+        ...message(position),
+        subscriptionIdentifiers: [index + 1],
+      }))
+      orphanSet.add(added.slice(0, 1))
+      orphanSet.add(added.slice(1))
       const found = await restored()
       assert.deepEqual(
-        byName(
-          found.map(stored => messages(stored).map(({ position }) => position)),
-          String,
-        ),
-        [[1], [5]],
+        found.flatMap(messages).map(({ position }) => position),
+        [1],
       )
-      assert.equal(found.filter(stored => stored.orphanSet !== undefined).length, 1)
+      const orphans = await orphansOf(found.find(stored => stored.orphanSet !== undefined))
+      assert.deepEqual(
+        orphans.flatMap(({ subscriptionIdentifiers }) => subscriptionIdentifiers),
+        [1, 2, 3],
+      )
     })
 
     it('ignores the deletion of data that does not exist', async () => {
@@ -633,4 +642,9 @@ export function plain(record: { readonly publication: Publication }): unknown {
 
 function byName<T>(records: readonly T[], name: (record: T) => string): T[] {
   return [...records].sort((a, b) => (name(a) < name(b) ? -1 : 1))
+}
+
+async function orphansOf(stored: StoredSession | undefined): Promise<QueuedRecord[]> {
+  const entries = (await stored?.orphanSet?.read(100)) ?? []
+  return entries.filter(entry => 'publication' in entry)
 }

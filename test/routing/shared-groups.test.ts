@@ -36,6 +36,7 @@ function localGroup(size: number): SharedGroup {
     peek: () => member,
     isStalled: false,
     ownerOf: () => undefined,
+    hasSpaceFor: () => true,
     readyMembers: () => [],
   }
 }

@@ -155,7 +155,7 @@ describe('shared payloads in the session journal', () => {
     PUBREC: id => journal.release(id, 0),
     'the end of the session': id => journal.deleteSession(id),
     'rewrites of the row': id => [journal.enqueue(id, queued(0)), journal.enqueue(id, message(0))],
-    'its redistribution': id => journal.dequeueOrphans(journal.endWithOrphans(session(id), [0]), [0]),
+    'its redistribution': id => journal.endWithOrphans(session(id), []).remove([0]),
     'aborted migrations': id => [stage(id), stage(id), journal.dequeue(id, 0), journal.discardStaged(id)],
     'a migration': id => [stage(id), journal.activateStaged(session(id)), journal.dequeue(id, 0)],
   }
@@ -169,7 +169,10 @@ describe('shared payloads in the session journal', () => {
       for (let count = 1; count < store.batches.length; count++) {
         const crashed = new RecordingStore()
         for (const batch of store.batches.slice(0, count)) crashed.append(batch)
-        const entries = (await load(crashed)).sessions.flatMap(({ queue }) => queue)
+        const { sessions } = await load(crashed)
+        const entries = (
+          await Promise.all(sessions.map(async each => (await each.orphanSet?.read(1)) ?? each.queue))
+        ).flat()
         const isQueued = entries.some(
           entry => 'publication' in entry && IMAGE.equals(entry.publication.payload),
         )

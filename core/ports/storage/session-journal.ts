@@ -4,6 +4,7 @@ import type { MessageId, Publication } from '../../publication.ts'
 import type { QueueDeclaration } from '../queues.ts'
 import type { PendingForward, SharedTarget } from '../routing.ts'
 import type { QoS } from '../../qos.ts'
+import type { SharedSpans } from '../../shared-spans.ts'
 import type { SharedPayloads } from './shared-payloads.ts'
 import type { WatermarkArchive, WatermarkRecord } from './watermark-archive.ts'
 
@@ -192,12 +193,23 @@ export interface ReceivedRecord {
   readonly isFromElsewhere?: true
 }
 
-/** Identifies one set of orphaned shared-subscription messages of a session. Unique within an incarnation. */
-export type OrphanSetId = number
+/** Orphaned shared-subscription messages of one session, in order (PROTOCOL 12.3). A set ends once its last message is removed. */
+export interface OrphanSet {
+  /** True if the set is in the journal. A message can then be read only after its commit. */
+  readonly isStored: boolean
+  readonly size: number
+  /** Appends messages. They may get new positions. */
+  add(messages: readonly QueuedRecord[]): void
+  /** Returns up to `max` of the first entries, and at least one. One that is lost to damage appears as released. Throws like `load`. */
+  read(max: number): Promise<readonly StoredQueueEntry[]>
+  /** Removes the entries that `read` has returned. */
+  remove(positions: readonly number[]): void
+  clear(): void
+}
 
 export interface StoredSession {
-  /** Present if this is not a session but a set of orphaned messages, held in `queue` for other shared-subscription members. */
-  readonly orphanSet?: OrphanSetId
+  /** Present if this is not a session but a set of orphaned messages. `queue` is then empty. */
+  readonly orphanSet?: OrphanSet
   /** Present if the session is staged: it was migrating here and was not activated. Activate it only if ownership was transferred. */
   readonly staged?: StagedOrigin
   readonly session: SessionRecord
@@ -220,7 +232,7 @@ export interface FilterSource {
   records(): readonly SubscriptionRecord[]
 }
 
-/** The unloaded part of a long queue. These messages count as unsent, and none came from a shared subscription. */
+/** The unloaded part of a long queue. These messages count as unsent. */
 export interface UnloadedMessages {
   readonly positions: PositionSet
   /** Total of `queuedBytes`. */
@@ -230,6 +242,8 @@ export interface UnloadedMessages {
    * queue.
    */
   readonly ids: readonly MessageId[]
+  /** Covers those that came from shared subscriptions. Any other is deleted with the session, instead of going to another member. */
+  readonly shared: SharedSpans | undefined
   /** The last of these messages; set for durable queues only. */
   readonly last?: Publication
   /** Set while tails are pending: a bounded selection of these messages, which a tail may bring again. */
@@ -263,10 +277,10 @@ export type SessionPart =
 
 /**
  * A running node changes durable session state through this journal. Each write method appends its change without blocking and returns the
- * sequence number that must be committed before the change is acknowledged, except those that return an `OrphanSetId`.
+ * sequence number that must be committed before the change is acknowledged, except those that return an `OrphanSet`.
  *
- * Ordering and failure semantics are those of `Store`, but a change after a failure is ignored instead of throwing. Each call except
- * `leave` is atomic. `load` may only be called before the first change.
+ * Ordering and failure semantics are those of `Store`, but a change after a failure is ignored instead of throwing. Each call is
+ * atomic. `load` may only be called before the first change.
  */
 export interface SessionJournal {
   readonly watermarks: WatermarkArchive
@@ -290,14 +304,12 @@ export interface SessionJournal {
    */
   convertSubscriptions(): Iterator<void, void>
   /**
-   * Like `deleteSession` for an existing session, but keeps the messages at `positions` (at least one) as orphaned
-   * messages, which can coexist with a later session of the same client id.
+   * Like `deleteSession` for an existing session, but keeps its queue as orphaned messages, without rewriting or reading it. They can coexist
+   * with a later session of the same client id. The messages at the `excluded` positions are deleted; at least one must remain.
    */
-  endWithOrphans(record: SessionRecord, positions: readonly number[]): OrphanSetId
-  /** Stores `messages` (at least one) for other shared-subscription members, without changing the session's queue. */
-  leave(record: SessionRecord, messages: readonly QueuedRecord[]): OrphanSetId
-  /** Removes orphaned messages that were redistributed, and their whole set once it is empty. */
-  dequeueOrphans(orphanSet: OrphanSetId, positions: readonly number[]): number
+  endWithOrphans(record: SessionRecord, excluded: readonly number[]): OrphanSet
+  /** Creates a set beside the client's session. Add its first messages in the same `atomically` call. */
+  newOrphanSet(record: SessionRecord): OrphanSet
   /** Adds a subscription, or replaces the one with the same filter. */
   putSubscription(clientId: ClientId, subscription: SubscriptionRecord): number
   deleteSubscription(clientId: ClientId, filter: string): number
@@ -363,7 +375,7 @@ export interface SessionJournal {
   onCommitted(listener: (upTo: number) => void): void
   /**
    * Passes each stored session, staged session and set of orphaned messages to `take`, in any order. Unless a session is staged, its
-   * messages beyond the first `queuedMax` are only summarized in `rest`, except released and shared-subscription ones. Throws
+   * messages beyond the first `queuedMax` are only summarized in `rest`, except released ones. Throws
    * `GrapevineError` STORE_CORRUPT naming the key. With `keepsLists`, a session that is not staged may have a `subscriptionList`.
    * A migrating session has at least `limits.mergeMessagesMax` messages or `limits.mergeBytesMax` bytes loaded.
    */

@@ -27,6 +27,11 @@ export class MissedDeletions implements TimelineMemory {
     })
   }
 
+  /** True if the tenant was deleted after the store was last in use. */
+  isMissed(tenant: string): boolean {
+    return this.#missed.has(tenant)
+  }
+
   /** Tests whether a message from the store belongs to a deleted tenant. Undefined if the store has missed no deletion. */
   get isObsolete(): ((topic: string) => boolean) | undefined {
     return this.#missed.size === 0 ? undefined : topic => this.#missed.has(tenantOfTopic(topic) ?? '')

@@ -89,6 +89,7 @@ export class SessionDepartures implements DepartingSessions {
       // The gap is for a previous owner's unforwarded messages, in case the session returns there (`gapAfterReturn`).
       const restTo = endOfGap(session.queue.nextPosition)
       session.departure = { to, nextPosition: snapshotEndOf(session, mergesBacklogs) ?? restTo, restTo }
+      session.offeredBelow = session.departure.nextPosition
       session.queue.skipTo(restTo)
       session.isClaimed = false
       session.token = token
@@ -260,6 +261,7 @@ export class SessionDepartures implements DepartingSessions {
     const free = held < 0 ? waiting : waiting.slice(0, held)
     const messages = free.filter(hasPublication).filter(message => message.position < firstStored)
     for (const message of messages) this.#services.repeats.migrating(session, message)
+    session.offeredBelow = Math.max(session.offeredBelow, (messages.at(-1)?.position ?? -1) + 1)
     const hasMore = held >= 0 || waiting.length === messagesMax || firstStored < Infinity
     return { messages, hasMore, isHeld: held === 0 }
   }

@@ -7,7 +7,8 @@
  * waiting in memory or on disk only; a packet identifier in flight is never reused [MQTT-2.2.1-4].
  */
 import { BULK_SLOTS_MAX, InflightTable } from './inflight-table.ts'
-import { bytesOf, WaitingMessages, type QueuedMessage, type QueueTotals } from './waiting-messages.ts'
+import { bytesOf, type QueuedMessage } from './queued-message.ts'
+import { WaitingMessages, type QueueTotals } from './waiting-messages.ts'
 
 export type { QueuedMessage, QueueTotals }
 

@@ -17,7 +17,8 @@ import type { PendingEstablishments } from '../connection/pending-establishments
 import type { MqttServices } from '../mqtt-services.ts'
 import { ColdSessions } from './cold-sessions.ts'
 import type { OrphanedMessages } from './orphaned-messages.ts'
-import type { OrphanedMessage, Session } from './session.ts'
+import type { Session } from './session.ts'
+import type { SessionOrphans } from './shared-messages.ts'
 import { PayloadExpiry } from './payload-expiry.ts'
 import { SessionExpiry } from './session-expiry.ts'
 import type { Wills } from '../wills/wills.ts'
@@ -285,7 +286,7 @@ export class HeldSessions implements SessionHolder {
   }
 
   /** A session whose will is unsettled stays in the journal as an expired one, so that a restart or failover publishes the will. */
-  #delete(session: Session, orphaned: readonly OrphanedMessage[]): void {
+  #delete(session: Session, orphaned: SessionOrphans): void {
     const { clientId, isJournaled, will } = session
     if (!isJournaled || will === undefined) return this.#orphans.add(session, orphaned)
     session.expiryIntervalSeconds = 0

@@ -3,47 +3,63 @@
  * They come from an ended session, a migration tail (`leave`), a client that cannot receive them (`takeDenied`), or a backlog that other
  * members can take (`move`). The messages of an `OrphanSet` come from one session.
  *
- * One page per set is in flight at a time, which bounds the work per turn and lets the receiver set the pace. The
+ * One page per set is in progress at a time, which bounds memory and the work per turn, and lets the receiver set the pace. The
  * router picks the member, and drops the message if the group is empty. A message can be orphaned any number of times,
  * until it expires. Invariant: a journaled message stays in the journal until its receiver has accepted it as durably as a
  * normal publish. A crash therefore loses no journaled message, but the page in flight is sent again, and may be delivered twice
  * at QoS 1. A deleted tenant's messages are dropped, because their group may now belong to a new tenant of that name.
  */
+import { pause } from '../../../core/backoff.ts'
 import { CountingAcceptance } from '../../../core/counting-acceptance.ts'
+import { tenantOfClientId } from '../../../core/directory/tenant-names.ts'
+import { errorMessage } from '../../../core/errors.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import { oncePerTurn } from '../../../core/once-per-turn.ts'
 import type {
-  OrphanSetId,
+  OrphanSet,
   QueuedRecord,
   SessionRecord,
-  StoredSession,
+  StoredQueueEntry,
 } from '../../../core/ports/storage/session-journal.ts'
-import { packetBytesOf } from '../../../core/publication.ts'
-import { CommitWaiters } from './commit-waiters.ts'
+import { queuedBytes } from '../../../core/publication.ts'
+import type { SharedSpan } from '../../../core/shared-spans.ts'
 import type { MqttServices } from '../mqtt-services.ts'
-import type { OrphanedMessage, Session } from './session.ts'
+import { CommitWaiters } from './commit-waiters.ts'
+import type { Session } from './session.ts'
+import { groupKey, isShared, type SessionOrphans, type SharedMessage } from './shared-messages.ts'
+import { UnstoredOrphans } from './unstored-orphans.ts'
 
-interface OrphanSet {
-  /** Identifies the orphaned messages in the journal; undefined if the session was not journaled. */
-  readonly id: OrphanSetId | undefined
-  readonly messages: readonly OrphanedMessage[]
-  acceptedCount: number
-  /** For a `move`: the planned node of each message, by position. */
-  readonly nodes?: ReadonlyMap<number, NodeId>
-  readonly onDone?: () => void
+/** Limit on the messages in the pages of all sets together. */
+const IN_PAGES_MAX = 16_384
+/** A stored set of more bytes than this waits while all members are full. A smaller one fits into a member's excess. */
+const LONG_SET_BYTES = 4 * 1024 * 1024
+const SPACE_RETRY_MS = 100
+
+interface Orphans {
+  readonly set: OrphanSet
+  /** The session that had the messages. Its QoS 2 messages below `unsentFrom` are not redistributed. */
+  readonly owner: Pick<SessionRecord, 'clientId' | 'unsentFrom'>
+  /** Journal sequence of the set's latest messages, which can be read only after their commit. */
+  storedAt: number
 }
 
-type OrphanServices = Pick<MqttServices, 'journal' | 'router' | 'ownership' | 'clock' | 'timeline' | 'stats'>
+type OrphanServices = Pick<
+  MqttServices,
+  'journal' | 'router' | 'ownership' | 'clock' | 'timeline' | 'stats' | 'logger'
+>
 
 export class OrphanedMessages {
   readonly #services: OrphanServices
   readonly #commits: CommitWaiters
-  /** The orphan sets that have messages left and no page in flight. */
-  readonly #waiting = new Set<OrphanSet>()
+  /** The sets that have messages left and no page in progress. */
+  readonly #waiting = new Set<Orphans>()
+  /** The latest stored set that `leave` has created for a session. Further messages join it, so that they keep their order. */
+  readonly #left = new WeakMap<Session, Orphans>()
+  #inPagesCount = 0
   #isServing = false
   readonly #turnSoon: () => void
-  /** Number of messages still to be redistributed. */
+  /** Number of messages still to be redistributed. It includes an ended session's other messages until they have been read from disk. */
   count = 0
 
   constructor(services: OrphanServices) {
@@ -53,19 +69,22 @@ export class OrphanedMessages {
   }
 
   /** Deletes an ended session from the journal, except for its orphaned messages, which are queued for redistribution. */
-  add(session: Session, messages: readonly OrphanedMessage[]): void {
+  add(session: Session, { inMemory, onDisk }: SessionOrphans): void {
     const { journal } = this.#services
-    const { clientId, isJournaled } = session
-    if (messages.length === 0 || session.isTenantDeleted) {
-      if (isJournaled) journal.deleteSession(clientId)
-      return
+    if (!session.isJournaled) return this.leave(session, inMemory)
+    if (onDisk === undefined || session.isTenantDeleted || this.#abandon(onDisk.spans)) {
+      return journal.atomically(() => {
+        this.leave(session, inMemory)
+        journal.deleteSession(session.clientId)
+      })
     }
-    const positions = messages.map(({ position }) => position)
-    this.#enter({
-      id: isJournaled ? journal.endWithOrphans(ownerRecordOf(session), positions) : undefined,
-      messages,
-      acceptedCount: 0,
-    })
+    const owner = { ...ownerRecordOf(session), unsentFrom: onDisk.unsentFrom }
+    this.#enter(journal.endWithOrphans(owner, onDisk.excluded), owner)
+  }
+
+  /** A group's messages end with its last member (section 4.8.2). If they were read first, a later member would get the rest. */
+  #abandon(spans: readonly SharedSpan[]): boolean {
+    return this.#mayRedistribute && this.#services.router.moves.abandon(spans)
   }
 
   /**
@@ -73,51 +92,56 @@ export class OrphanedMessages {
    * not read them. Must be called within a journal batch.
    */
   leave(session: Session, entries: readonly QueuedRecord[]): void {
-    const messages = entries.filter(isOrphaned)
+    const messages = entries.filter(isShared)
     if (messages.length === 0 || session.isTenantDeleted) return
-    this.#enter(this.#store(session, messages))
+    const earlier = this.#left.get(session)
+    if (earlier === undefined || earlier.set.size === 0) {
+      const orphans = this.#enter(this.#store(session, messages), { clientId: session.clientId })
+      if (session.isJournaled) this.#left.set(session, orphans)
+      return
+    }
+    earlier.set.add(messages)
+    earlier.storedAt = this.#services.journal.appended
+    this.count += messages.length
   }
 
-  #store(session: Session, messages: readonly (QueuedRecord & OrphanedMessage)[]): OrphanSet {
-    return {
-      id: session.isJournaled ? this.#services.journal.leave(ownerRecordOf(session), messages) : undefined,
-      messages,
-      acceptedCount: 0,
-    }
+  #store(session: Session, messages: readonly SharedMessage[]): OrphanSet {
+    const { journal } = this.#services
+    const set = session.isJournaled ? journal.newOrphanSet(ownerRecordOf(session)) : new UnstoredOrphans()
+    set.add(messages)
+    return set
   }
 
   /**
    * Moves messages that were taken from the session's queue, at least one, to `nodes`, which is keyed by position. Resolves when all are
    * accepted, or never if the node stops first.
    */
-  move(session: Session, taken: readonly QueuedRecord[], nodes: ReadonlyMap<number, NodeId>): Promise<void> {
-    const { journal } = this.#services
-    const { promise, resolve } = Promise.withResolvers<void>()
-    journal.atomically(() => {
-      const orphanSet = { ...this.#store(session, taken.filter(isOrphaned)), nodes, onDone: resolve }
+  async move(
+    session: Session,
+    taken: readonly SharedMessage[],
+    nodes: ReadonlyMap<number, NodeId>,
+  ): Promise<void> {
+    let set!: OrphanSet
+    let accepted!: Promise<void>
+    this.#services.journal.atomically(() => {
+      set = this.#store(session, taken)
       for (const { position } of taken) session.forget(position)
-      this.count += taken.length
-      this.#redistributePage(orphanSet, taken.length)
+      accepted = this.#redistribute(taken, nodes)
     })
+    this.count += taken.length
     session.pump()
-    return promise
+    await accepted
+    if (this.#isServing) this.#clear(set)
   }
 
   /**
-   * Redistributes the waiting shared-subscription messages that the session's client may not read, or that are too large for it. Call it
-   * when either may have changed. A QoS 2 message that may have been sent stays [MQTT-4.8.2-5], and so does the queue of a departing session.
+   * Redistributes the shared-subscription messages in memory that the session's client may not read, or that are too large for it. Call it
+   * when either may have changed. Disk-only ones follow when they are due to be sent. The queue of a departing session stays as it is.
    */
   takeDenied(session: Session): void {
     if (session.queuedCount === 0 || session.departure !== undefined) return
     if (!session.rights.isLimited && session.sizeLimit([]) === Infinity) return
-    const denied = session.queue.takeWhere(
-      ({ target, publication, qos, duplicate, subscriptionIdentifiers }) =>
-        target !== undefined &&
-        publication !== undefined &&
-        (qos < 2 || !duplicate) &&
-        (!session.mayRead(publication.topic, target.group) ||
-          packetBytesOf(publication) > session.sizeLimit(subscriptionIdentifiers)),
-    )
+    const denied = session.queue.takeWhere(message => session.mustPassOn(message))
     if (denied.length === 0) return
     const { journal } = this.#services
     journal.atomically(() => {
@@ -128,22 +152,17 @@ export class OrphanedMessages {
   }
 
   /** Restores messages whose redistribution a previous incarnation had not confirmed. */
-  restore(id: OrphanSetId, queue: StoredSession['queue']): void {
-    const messages: OrphanedMessage[] = []
-    for (const entry of queue) {
-      if (!('isReleased' in entry) && entry.target !== undefined)
-        messages.push({ position: entry.position, target: entry.target, publication: entry.publication })
-    }
-    this.#enter({ id, messages, acceptedCount: 0 })
+  restore(set: OrphanSet, owner: SessionRecord): void {
+    this.#enter(set, owner)
   }
 
-  /** Deletes the restored sets that have only obsolete messages. Call it before `serve`. */
-  discard(isObsolete: (topic: string) => boolean): void {
-    for (const orphanSet of this.#waiting) {
-      const { id, messages } = orphanSet
-      if (id === undefined || !messages.every(({ publication }) => isObsolete(publication.topic))) continue
-      this.#waiting.delete(orphanSet)
-      this.#remove(id, messages)
+  /** Deletes the restored sets of deleted tenants. Call it before `serve`. */
+  discard(isDeleted: (tenant: string) => boolean): void {
+    for (const orphans of this.#waiting) {
+      const tenant = tenantOfClientId(orphans.owner.clientId)
+      if (tenant === undefined || !isDeleted(tenant)) continue
+      this.#waiting.delete(orphans)
+      this.#clear(orphans.set)
     }
   }
 
@@ -155,7 +174,7 @@ export class OrphanedMessages {
 
   /** Schedules the next round of redistribution if any messages are waiting. */
   wake(): void {
-    if (this.#isServing && this.#waiting.size > 0) this.#turnSoon()
+    if (this.#isServing && this.#waiting.size > 0 && this.#inPagesCount < IN_PAGES_MAX) this.#turnSoon()
   }
 
   /** Stops redistributing. Remaining messages, if journaled, stay in the journal for the next incarnation. */
@@ -163,59 +182,109 @@ export class OrphanedMessages {
     this.#isServing = false
   }
 
-  #enter(orphanSet: OrphanSet): void {
-    this.count += orphanSet.messages.length
-    this.#waiting.add(orphanSet)
-    this.wake()
+  get #mayRedistribute(): boolean {
+    return this.#isServing && this.#services.ownership.mayAcknowledge()
   }
 
-  #remove(id: OrphanSetId | undefined, messages: readonly OrphanedMessage[]): void {
-    const positions = messages.map(({ position }) => position)
-    this.count -= positions.length
-    if (id !== undefined) this.#services.journal.dequeueOrphans(id, positions)
+  #enter(set: OrphanSet, owner: Orphans['owner']): Orphans {
+    const orphans = { set, owner, storedAt: this.#services.journal.appended }
+    this.count += set.size
+    this.#waiting.add(orphans)
+    this.wake()
+    return orphans
+  }
+
+  #clear(set: OrphanSet): void {
+    this.count -= set.size
+    set.clear()
   }
 
   #turn(): void {
-    if (!this.#isServing || !this.#services.ownership.mayAcknowledge()) return
-    let left: number = limits.orphanedMessagesPerTurnMax
-    for (const orphanSet of this.#waiting) {
-      if (left <= 0) break
-      this.#waiting.delete(orphanSet)
-      left -= this.#redistributePage(orphanSet, limits.orphanedPageMessagesMax)
+    if (!this.#mayRedistribute) return
+    const countMax = Math.min(IN_PAGES_MAX, this.#inPagesCount + limits.orphanedMessagesPerTurnMax)
+    for (const orphans of this.#waiting) {
+      if (this.#inPagesCount >= countMax) break
+      this.#waiting.delete(orphans)
+      void this.#advance(orphans)
     }
     this.wake()
   }
 
-  #redistributePage(orphanSet: OrphanSet, size: number): number {
+  /** Redistributes a page of the set, and then lets the set wait for its next turn. */
+  async #advance(orphans: Orphans): Promise<void> {
+    const size = Math.min(orphans.set.size, limits.orphanedPageMessagesMax)
+    this.#inPagesCount += size
+    const page = await this.#read(orphans, size)
+    const isAccepted = page !== undefined && (await this.#offer(orphans, page))
+    this.#inPagesCount -= size
+    this.wake()
+    if (page === undefined || !this.#isServing) return // the journal has failed, or is about to be closed
+    if (isAccepted) {
+      orphans.set.remove(page.map(({ position }) => position))
+      this.count -= page.length
+    } else await pause(this.#services.clock, SPACE_RETRY_MS)
+    if (orphans.set.size > 0) this.#waiting.add(orphans)
+    this.wake()
+  }
+
+  /** Resolves with undefined if the read fails. The set then stays as it is until the next start. */
+  async #read(
+    { set, owner, storedAt }: Orphans,
+    size: number,
+  ): Promise<readonly StoredQueueEntry[] | undefined> {
+    const { journal, logger } = this.#services
+    if (set.isStored && storedAt > journal.committed)
+      await new Promise<void>(resolve => this.#commits.whenCommitted(resolve))
+    try {
+      return await set.read(size)
+    } catch (error) {
+      if (this.#isServing)
+        logger.error(
+          'cannot read orphaned shared-subscription messages from disk: they are not delivered; check the disk, then restart the node',
+          { event: 'session.read-failed', clientId: owner.clientId, error: errorMessage(error) },
+        )
+      return undefined
+    }
+  }
+
+  /** Resolves with true once the page's messages are accepted, and with false if they must wait. */
+  async #offer({ set, owner }: Orphans, page: readonly StoredQueueEntry[]): Promise<boolean> {
+    const { unsentFrom = 0 } = owner
+    const messages = page.filter(isShared).filter(({ qos, position }) => qos < 2 || position >= unsentFrom)
+    const bytes = messages.reduce((sum, { publication }) => sum + queuedBytes(publication), 0)
+    const isLong = set.isStored && (bytes / page.length) * set.size > LONG_SET_BYTES
+    if (isLong && !(await this.#hasSpace(messages))) return false
+    if (!this.#mayRedistribute) return false
+    await this.#redistribute(messages)
+    return true
+  }
+
+  async #hasSpace(messages: readonly SharedMessage[]): Promise<boolean> {
+    const { moves } = this.#services.router
+    for (const ofGroup of Map.groupBy(messages, ({ target }) => groupKey(target)).values()) {
+      const publications = ofGroup.map(({ publication }) => publication)
+      if (!(await moves.hasSpace(ofGroup[0]!.target, publications))) return false
+    }
+    return true
+  }
+
+  /** Routes the messages at once, and resolves when their receivers have stored them. */
+  #redistribute(messages: readonly SharedMessage[], nodes?: ReadonlyMap<number, NodeId>): Promise<void> {
     const { router, timeline, stats } = this.#services
-    const page = orphanSet.messages.slice(orphanSet.acceptedCount, orphanSet.acceptedCount + size)
+    const { promise, resolve } = Promise.withResolvers<void>()
     const handover = new CountingAcceptance()
-    handover.whenSettled(() => this.#commits.whenCommitted(() => this.#onPageAccepted(orphanSet, page)))
+    handover.whenSettled(() => this.#commits.whenCommitted(resolve))
     const nowMs = timeline.now()
-    for (const { position, publication, target } of page) {
+    for (const { position, publication, target } of messages) {
       if (publication.expiresAtMs !== undefined && publication.expiresAtMs <= nowMs) stats.droppedExpired++
-      else router.reassignShared(publication, target, handover, orphanSet.nodes?.get(position))
+      else router.reassignShared(publication, target, handover, nodes?.get(position))
     }
     handover.settle()
-    return page.length
-  }
-
-  #onPageAccepted(orphanSet: OrphanSet, page: readonly OrphanedMessage[]): void {
-    if (!this.#isServing) return // the journal is about to be closed
-    const { id, messages } = orphanSet
-    orphanSet.acceptedCount += page.length
-    this.#remove(id, page)
-    if (orphanSet.acceptedCount === messages.length) return orphanSet.onDone?.()
-    this.#waiting.add(orphanSet)
-    this.wake()
+    return promise
   }
 }
 
 /** Returns the record under which the journal stores the session's orphaned messages. */
 function ownerRecordOf({ clientId, token, expiryIntervalSeconds, disconnectedAtMs }: Session): SessionRecord {
   return { clientId, token, expiryIntervalSeconds, disconnectedAtMs }
-}
-
-function isOrphaned(entry: QueuedRecord): entry is QueuedRecord & OrphanedMessage {
-  return entry.target !== undefined
 }

@@ -227,8 +227,8 @@ export abstract class SessionDelivery extends SessionSending {
     this.existingHistory?.arrival?.noteQueued(message)
     const copyCount = overlaps.copyCount(match)
     if (maySend && copyCount === 1 && this.sendAtOnce(queue, message, publication)) return true
-    const mayUnload = this.isJournaled && group === undefined && !this.keepsForMerging(queue)
-    if (mayUnload && (this.isDormant || queue.isBeyondWindow(position))) queue.addStored(position, byteCount)
+    const mayUnload = this.isJournaled && !this.keepsForMerging(queue)
+    if (mayUnload && (this.isDormant || queue.isBeyondWindow(position))) queue.addStored(message)
     else queue.add(message)
     queue.skipTo(position + copyCount) // each copy will need a packet identifier
     if (maySend) this.pump()

@@ -15,6 +15,7 @@ import { queuedBytes, type Publication } from '../../../core/publication.ts'
 import { loggedName } from '../client-warning.ts'
 import { DeliveryQueue, PACKET_IDS } from './delivery-queue.ts'
 import type { MqttServices } from '../mqtt-services.ts'
+import { TRIM_STEP_MESSAGES } from './queue-trimmer.ts'
 import type { SessionClient } from './session-client.ts'
 import type { Subscriber } from './slow-subscribers.ts'
 import type { SessionHistory } from '../migration/session-history.ts'
@@ -38,6 +39,8 @@ export abstract class SessionQueue implements Backlog {
   isEnded = false
   /** Set while the session is migrating away; deliveries at QoS ≥ 1 are then queued for the new owner. */
   departure: DepartureMark | undefined
+  /** The departing session's messages below this position may have reached the new owner. After a restart, any may have. */
+  offeredBelow = 0
   /** True while the departing session is migrating back to this node. */
   isReturning = false
   /** Undefined until `history` is first used. */
@@ -166,12 +169,13 @@ export abstract class SessionQueue implements Backlog {
    * limits, because it was acknowledged when another queue had room for it.
    */
   protected makeRoom(queue: DeliveryQueue, byteCount: number, isBacklog = false): boolean {
-    const { slow, room, options } = this.services
+    const { slow, room, trimmer, options } = this.services
     const { queueMessagesMax, queueDrop } = options
     // A shortage of disk or memory is handled before routing (PROTOCOL 1.7). By now the message may have been acknowledged.
     if (this.attachedClient === undefined) room.noteStored?.()
     this.watchIfLarge()
     const queueBytesMax = this.admittedBytesMax(queue, isBacklog)
+    let dropCount = 0
     while (queue.messageCount >= queueMessagesMax || queue.byteCount + byteCount > queueBytesMax) {
       const isWithinExcess =
         queue.messageCount < queueMessagesMax + limits.sessionExcessMessagesMax &&
@@ -179,6 +183,10 @@ export abstract class SessionQueue implements Backlog {
       if (isWithinExcess && (slow.mayExceed(this) || isBacklog)) return true
       if (this.#disconnectsAtLimit()) return true
       const keepsNew = queueDrop === 'oldest' && byteCount <= queueBytesMax
+      if (keepsNew && this.isJournaled && (dropCount++ === TRIM_STEP_MESSAGES || trimmer.has(this))) {
+        trimmer.add(this)
+        return true
+      }
       const dropped = keepsNew
         ? queue.dropFirstFrom(this.isClient ? queue.unacknowledgedBelow : 0)
         : undefined
@@ -190,6 +198,11 @@ export abstract class SessionQueue implements Backlog {
       this.forget(dropped)
     }
     return true
+  }
+
+  /** See `QueueTrimmer`. */
+  trim(): void {
+    if (!this.isEnded) this.makeRoom(this.queue, 0)
   }
 
   /** A queue that has reached its share keeps its size, even if the share falls. It still takes messages that were stored elsewhere. */
@@ -284,14 +297,13 @@ export abstract class SessionQueue implements Backlog {
   protected insert(record: QueuedRecord): void {
     this.reauthorizeBelow = Math.max(this.reauthorizeBelow, record.position + 1) // the message was authorized on another node
     const storeSequence = this.isJournaled ? this.services.journal.enqueue(this.clientId, record) : 0
-    const { position, target, publication } = record
+    const { position, target } = record
     if (target !== undefined) this.services.sharedRecipients.add(this.clientId)
     const queue = this.queue
     this.existingHistory?.arrival?.noteQueued(record)
     // Only another tail can bring one of these messages again.
     const mayUnload = this.tails.length <= 1 || !this.keepsForMerging(queue)
-    if (this.isJournaled && target === undefined && mayUnload && queue.isBeyondWindow(position))
-      queue.addStored(position, queuedBytes(publication))
+    if (this.isJournaled && mayUnload && queue.isBeyondWindow(position)) queue.addStored(record)
     else queue.insert({ ...record, duplicate: false, storeSequence })
   }
 

@@ -195,7 +195,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   /** Restores a stored session, still unclaimed. Called before the node serves clients. */
   restore(stored: StoredSession): void {
     if (stored.orphanSet !== undefined) {
-      this.orphans.restore(stored.orphanSet, stored.queue)
+      this.orphans.restore(stored.orphanSet, stored.session)
       return
     }
     if (stored.staged !== undefined) {

@@ -5,7 +5,7 @@ import { limits } from '../../../core/limits.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { LocalMatch } from '../../../core/ports/routing.ts'
 import type { QueuedRecord } from '../../../core/ports/storage/session-journal.ts'
-import type { Publication } from '../../../core/publication.ts'
+import { packetBytesOf, type Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { packetIdOf, type DeliveryQueue, type QueuedMessage } from './delivery-queue.ts'
 import { heldBytesOf, HeldMessages, type HeldMessage } from './held-messages.ts'
@@ -20,6 +20,18 @@ export function keepsRetain({ retain }: Publication, { retainAsPublished }: Loca
 
 export abstract class SessionSending extends SessionQueue {
   abstract mayRead(topic: string, group?: string): boolean
+  abstract sizeLimit(subscriptionIdentifiers: readonly number[]): number
+
+  /**
+   * True for a shared-subscription message that must go to another member, because the client may not read it or does not accept its size.
+   * A QoS 2 message that may have been sent stays [MQTT-4.8.2-5].
+   */
+  mustPassOn({ target, publication, qos, duplicate, subscriptionIdentifiers }: QueuedMessage): boolean {
+    if (target === undefined || publication === undefined || (qos === 2 && duplicate)) return false
+    if (!this.mayRead(publication.topic, target.group)) return true
+    const sizeLimit = this.sizeLimit(subscriptionIdentifiers)
+    return sizeLimit < Infinity && packetBytesOf(publication) > sizeLimit
+  }
 
   /**
    * Sends a live message at QoS 0. A retained write waits for the queued messages, which may include an older write of its topic, and
@@ -160,6 +172,12 @@ export abstract class SessionSending extends SessionQueue {
       if (mustBeCommitted && message.storeSequence > this.services.journal.committed) {
         // If sent before the commit, the message could be delivered again as a new one after a crash.
         client.awaitStore()
+        return
+      }
+      if (message.position < this.reauthorizeBelow && this.mustPassOn(message)) {
+        // Passing messages on writes them again, and a long backlog is read faster than that is committed.
+        if (this.services.journal.isBacklogged) client.awaitStore()
+        else this.services.passOnDenied(this.clientId)
         return
       }
       if (publication === undefined) {

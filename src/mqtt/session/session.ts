@@ -7,13 +7,8 @@ import type { ClientId, FencingToken, Incarnation } from '../../../core/ids.ts'
 import { STAMP_AHEAD_MS_MAX } from '../../../core/hybrid-clock.ts'
 import { limits } from '../../../core/limits.ts'
 import type { Grant, IdentityStamps } from '../../../core/ports/access-policy.ts'
-import type { LocalDelivery, LocalSubscription, SharedTarget } from '../../../core/ports/routing.ts'
-import type {
-  QueuedRecord,
-  SessionRecord,
-  StoredSession,
-  TailMark,
-} from '../../../core/ports/storage/session-journal.ts'
+import type { LocalDelivery, LocalSubscription } from '../../../core/ports/routing.ts'
+import type { SessionRecord, StoredSession, TailMark } from '../../../core/ports/storage/session-journal.ts'
 import { varintBytes } from '../../../core/publication.ts'
 import { isQueueFilter } from '../../../core/queues/queue-names.ts'
 import { topicMatches } from '../../../core/topic.ts'
@@ -27,13 +22,9 @@ import { SessionSubscriptions } from './session-subscriptions.ts'
 import { heldFrom } from '../migration/tail-marks.ts'
 import { ANY_PACKET_BYTES } from '../wire/packet-types.ts'
 import type { Will } from '../wills/will.ts'
+import { orphansOf, type SessionOrphans } from './shared-messages.ts'
 import { SessionDelivery } from './session-delivery.ts'
 import type { MqttServices } from '../mqtt-services.ts'
-
-/** A shared-subscription message whose session has ended or unsubscribed, to be delivered to another member of the group. */
-export type OrphanedMessage = Required<Pick<QueuedRecord, 'position' | 'publication'>> & {
-  readonly target: SharedTarget
-}
 
 export class Session extends SessionDelivery implements LocalDelivery {
   token: FencingToken
@@ -220,6 +211,10 @@ export class Session extends SessionDelivery implements LocalDelivery {
     return this.isJournaled && this.canHoldMore && !this.isCongested
   }
 
+  get canTakeOrphans(): boolean {
+    return this.isConnected ? this.canHoldMore : this.hasRoom && !this.services.room.isFull
+  }
+
   get #freeWindow(): number {
     const client = this.attachedClient
     if (client === undefined || client.isStalled === true) return 0
@@ -309,6 +304,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
       if ('target' in entry && entry.target !== undefined) this.services.sharedRecipients.add(this.clientId)
     }
     if (stored.rest !== undefined) this.queue.restoreRest(stored.rest)
+    if (stored.rest?.shared !== undefined) this.services.sharedRecipients.add(this.clientId)
     this.watchIfLarge()
     // The positions that were left free for the copies of the last message are not stored.
     if (this.queuedCount > 0 && this.services.options.overlappingSubscriptions === 'separate')
@@ -320,6 +316,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
       if (fromPosition !== undefined) this.queue.skipTo(fromPosition)
     // Below the positions in `departure`, a new message would be mistaken for one that was handed over or queued before the session left.
     if (departure !== undefined) {
+      this.offeredBelow = Infinity
       this.queue.skipTo(departure.nextPosition)
       this.queue.skipTo(departure.restTo ?? 0)
       // The record omits the wills that arrived since the session began to leave.
@@ -334,21 +331,9 @@ export class Session extends SessionDelivery implements LocalDelivery {
     )
   }
 
-  /**
-   * Returns, in order, the messages that go to other shared-subscription members when the session ends: unacknowledged
-   * ones, and at QoS 2 only those never sent [MQTT-4.8.2-5]. A departing session omits QoS 2 messages, since the new
-   * owner may have sent them. Messages from subscriptions that have since ended are included, as they are still
-   * delivered (section 3.10.4). Messages in flight are omitted; `detach` requeues them.
-   */
-  orphanedMessages(): readonly OrphanedMessage[] {
-    const left: OrphanedMessage[] = []
-    for (const { position, qos, target, publication, duplicate } of this.existingQueue?.waitingFrom(0) ??
-      []) {
-      if (target === undefined || publication === undefined) continue
-      if (qos < 2 || (!duplicate && this.departure === undefined))
-        left.push({ position, target, publication })
-    }
-    return left
+  /** Returns the messages that go to other shared-subscription members if the session ends now. Call it after `detach`. */
+  orphanedMessages(): SessionOrphans {
+    return orphansOf(this.existingQueue, this.isDeparting ? this.offeredBelow : 0)
   }
 
   /** Keeps the session on this node after a migration that did not complete, if any. The caller stores the record. */

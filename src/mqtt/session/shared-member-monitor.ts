@@ -15,7 +15,7 @@ import { SharedBacklogs } from './shared-backlogs.ts'
 import { ClientWarning } from '../client-warning.ts'
 
 const CHECK_INTERVAL_MS = 500
-/** Finding a backlog reads the whole queue, so a long queue is searched less often. */
+/** Finding a backlog reads all messages that wait in memory, so a queue with many of them is searched less often. */
 const SEARCH_PAUSE_MS_PER_MESSAGE = 0.5
 const SEARCH_PAUSE_MS_MAX = 5000
 /** Applied to an extended stall timeout at each check that finds an acknowledgement. It halves in 35 s for a member that is fast again. */
@@ -95,7 +95,8 @@ export class SharedMemberMonitor {
     // The unsent messages of a key must not overtake those in flight.
     const keepsKeys = client === undefined && !isGraceOver && this.#services.router.moves.isKeyed
     if (end === 0 || state.searchPauseMs > 0 || keepsKeys) return true
-    state.searchPauseMs = Math.min(SEARCH_PAUSE_MS_MAX, queue.waitingCount * SEARCH_PAUSE_MS_PER_MESSAGE)
+    const inMemoryCount = queue.waitingCount - queue.storedCount
+    state.searchPauseMs = Math.min(SEARCH_PAUSE_MS_MAX, inMemoryCount * SEARCH_PAUSE_MS_PER_MESSAGE)
     const hasBacklog = this.#backlogs.search({ session, end, includesSent: isGraceOver })
     return hasBacklog || !isGraceOver || end < queue.nextPosition
   }

@@ -4,26 +4,15 @@
  */
 import { PositionSet } from '../../../core/collections/position-set.ts'
 import { limits } from '../../../core/limits.ts'
+import type { SharedTarget } from '../../../core/ports/routing.ts'
 import type {
   QueuedRecord,
   StoredQueueEntry,
   UnloadedMessages,
 } from '../../../core/ports/storage/session-journal.ts'
-import { queuedBytes, type Publication } from '../../../core/publication.ts'
-
-export interface QueuedMessage extends Omit<QueuedRecord, 'publication'> {
-  /** Undefined after PUBREC, when only the rest of the QoS 2 exchange remains. */
-  publication: Publication | undefined
-  /** True if the message may have been sent before, so that DUP is set [MQTT-3.3.1-1]. */
-  duplicate: boolean
-  /**
-   * Journal sequence of the message's write; 0 if it was restored, read from disk or not journaled. Exception: a new QoS 2 message of a
-   * shared subscription gets the journal's latest sequence even if the session is not journaled.
-   */
-  readonly storeSequence: number
-  /** Marks a further copy of a message that is being sent to overlapping subscriptions. It does not count towards the queue's limits. */
-  readonly isCopy?: true
-}
+import { queuedBytes } from '../../../core/publication.ts'
+import { SharedSpans, type SharedSpan } from '../../../core/shared-spans.ts'
+import { bytesOf, type QueuedMessage } from './queued-message.ts'
 
 /** Running totals over all delivery queues of a node, so that statistics need no scan. */
 export interface QueueTotals {
@@ -51,12 +40,13 @@ export abstract class WaitingMessages {
   /** Positions of the messages that are on disk only. */
   #stored: PositionSet | undefined
   #storedBytes = 0
+  #storedShared: SharedSpans | undefined
   /** Size of the largest message that has been on disk only; it never falls. After a restore it starts at the average size. */
   #largestStoredBytes = 0
   inflightBytes = 0
   /**
-   * How many messages, and how many KiB, of a journaled session wait in memory before later ones stay on disk only. Messages from shared
-   * subscriptions stay in memory regardless. So may those awaiting retransmission (see `unload`), and others during a migration.
+   * How many messages, and how many KiB, of a journaled session wait in memory before later ones stay on disk only. Messages that await
+   * retransmission may stay in memory regardless (see `unload`), and so may others during a migration.
    */
   readonly window: number
   /** Messages below this position must be in memory, whatever the window. */
@@ -97,6 +87,19 @@ export abstract class WaitingMessages {
   /** True if the message at this position is on disk only. */
   isStored(position: number): boolean {
     return this.#stored?.has(position) === true
+  }
+
+  /** Like `firstStoredFrom`, but skips messages that are known not to be from this shared subscription. */
+  firstStoredOf(target: SharedTarget, start: number): number {
+    const span = this.#storedShared?.of(target)
+    if (span === undefined) return Infinity
+    const position = this.firstStoredFrom(Math.max(start, span.start))
+    return position < span.end ? position : Infinity
+  }
+
+  /** Returns the shared subscriptions that may have disk-only messages. */
+  sharedSpans(): readonly SharedSpan[] {
+    return this.#storedShared?.list().filter(({ start, end }) => this.firstStoredFrom(start) < end) ?? []
   }
 
   /** Bytes of the messages waiting in memory. */
@@ -146,7 +149,10 @@ export abstract class WaitingMessages {
   }
 
   /** Adds a journaled message as disk-only. Its position must be unused. */
-  addStored(position: number, bytes: number): void {
+  addStored({ position, publication, target }: QueuedRecord): void {
+    const bytes = queuedBytes(publication)
+    if (target !== undefined)
+      (this.#storedShared ??= new SharedSpans()).add(target, publication.topic, position)
     ;(this.#stored ??= new PositionSet()).add(position)
     this.#countStored(1, bytes)
     this.#largestStoredBytes = Math.max(this.#largestStoredBytes, bytes)
@@ -177,7 +183,7 @@ export abstract class WaitingMessages {
     return (this.#indexOf(this.#stored.first) - this.#head) * 2 <= this.readAhead && this.wantsMore
   }
 
-  /** Takes the first disk-only message into memory. */
+  /** Takes a disk-only message into memory. */
   load(entry: StoredQueueEntry): void {
     if ('isReleased' in entry) throw new Error('a released message cannot be on disk only')
     if (this.#stored?.delete(entry.position) !== true)
@@ -185,6 +191,7 @@ export abstract class WaitingMessages {
     this.#countStored(-1, Math.min(queuedBytes(entry.publication), this.#storedBytes))
     // A spread would allocate a larger object, of another shape than the messages that never left memory.
     const { position, qos, retain, subscriptionIdentifiers, publication, target } = entry
+    if (target !== undefined) this.#storedShared?.remove(target)
     const duplicate = position < this.#sentBelow
     this.insert({
       position,
@@ -199,9 +206,8 @@ export abstract class WaitingMessages {
   }
 
   /**
-   * Evicts journaled messages beyond the first `window` messages or KiB from memory. Shared-subscription messages stay, since they go to
-   * another member when the session ends. Messages that were already sent stay too; with a `window` of 0, only those at QoS 2, whose
-   * exchange the client may continue as soon as it connects.
+   * Evicts journaled messages beyond the first `window` messages or KiB from memory. Messages that were already sent stay; with a
+   * `window` of 0, only those at QoS 2, whose exchange the client may continue as soon as it connects.
    */
   unload(window = this.window): void {
     this.pinnedBelow = 0
@@ -210,16 +216,16 @@ export abstract class WaitingMessages {
     if (this.#waiting.length - this.#head <= left && this.waitingBytes <= bytesLeft) return
     const kept: QueuedMessage[] = []
     for (const message of this.#waiting.slice(this.#head)) {
-      const { position, target, duplicate, qos } = message
+      const { position, duplicate, qos } = message
       const bytes = bytesOf(message)
       const isNear = left > 0 && bytesLeft > 0 && position < this.firstStored
-      if (isNear || (duplicate && (qos === 2 || window > 0)) || target !== undefined) {
+      if (isNear || (duplicate && (qos === 2 || window > 0))) {
         kept.push(message)
         left--
         bytesLeft -= bytes
       } else {
         this.count(message, -1)
-        this.addStored(position, bytes)
+        this.addStored(message as QueuedRecord)
       }
       if (duplicate) this.#sentBelow = Math.max(this.#sentBelow, position + 1)
     }
@@ -239,7 +245,8 @@ export abstract class WaitingMessages {
   }
 
   /** Adds the disk-only messages that follow the restored ones. */
-  restoreRest({ positions, bytes }: UnloadedMessages): void {
+  restoreRest({ positions, bytes, shared }: UnloadedMessages): void {
+    this.#storedShared = shared
     this.#stored = positions
     this.#storedBytes = bytes
     this.#largestStoredBytes = bytes / positions.size
@@ -254,12 +261,14 @@ export abstract class WaitingMessages {
     const positions = this.#stored
     if (positions === undefined || positions.size === 0) return undefined
     const bytes = this.#storedBytes
+    const shared = this.#storedShared
     this.#stored = undefined
+    this.#storedShared = undefined
     this.#storedBytes = 0
     this.byteCount -= bytes
     this.#totals.bytes -= bytes
     this.#totals.messages -= positions.size
-    return { positions, bytes, ids: [] }
+    return { positions, bytes, ids: [], shared }
   }
 
   /** Ensures that new messages get this position or a higher one. */
@@ -438,6 +447,7 @@ export abstract class WaitingMessages {
   /** Counts a disk-only message. Removing the last one resets the bytes, since `#dropStored` only estimates sizes. */
   #countStored(sign: 1 | -1, bytes: number): void {
     const change = sign < 0 && this.storedCount === 0 ? -this.#storedBytes : sign * bytes
+    if (this.storedCount === 0) this.#storedShared = undefined
     this.#storedBytes += change
     this.byteCount += change
     this.#totals.messages += sign
@@ -480,8 +490,4 @@ export abstract class WaitingMessages {
       this.#head = 0
     }
   }
-}
-
-export function bytesOf({ publication, isCopy }: QueuedMessage): number {
-  return publication === undefined || isCopy === true ? 0 : queuedBytes(publication)
 }

@@ -279,11 +279,13 @@ export class QueueSession extends Session {
     return omitted
   }
 
+  override countDrop(cause: Parameters<Session['countDrop']>[0]): void {
+    super.countDrop(cause)
+    if (cause === 'droppedQueueFull') this.droppedCount++
+  }
+
   override addTail(record: QueuedRecord, gap?: number, wasQueued?: boolean): void {
-    const { stats } = this.services
-    const droppedBefore = stats.droppedQueueFull
     super.addTail(record, gap, wasQueued === true || isDelay(this.#declaration()?.connector))
-    this.droppedCount += stats.droppedQueueFull - droppedBefore
   }
 
   protected override insert(record: QueuedRecord): void {
@@ -480,22 +482,20 @@ export class QueueSession extends Session {
     from?: NodeId,
     isPossiblyMissed?: boolean,
   ): void {
-    const { timeline, random, room, stats } = this.services
+    const { timeline, random, room } = this.services
     const { id } = publication
     const isAtShare = this.queue.byteCount >= this.shareBytes
     if (((room.isFull || isAtShare) && publication.qos === 0) || this.#isDelayFull(publication)) {
-      stats.droppedQueueFull++
-      this.droppedCount++
+      this.countDrop('droppedQueueFull')
       return
     }
     if (isAtShare && !this.refusesPublishers) this.services.slow.pauseFor(this)
     const declaration = this.#declaration() ?? this.declaredAs
     const kept = publication.qos === 0 ? queuedCopyOf(publication) : publication
-    const droppedBefore = stats.droppedQueueFull
     const bytes = queuedBytes(kept)
     const maxBytes = this.#isTrimmed ? this.admittedBytesMax(this.queue) : Infinity
     while (bytes <= maxBytes && this.queue.byteCount + bytes > maxBytes && this.dropOldest())
-      stats.droppedQueueFull++
+      this.countDrop('droppedQueueFull')
     if (this.#mark !== undefined && this.queue.nextPosition >= this.#mark.positionsTo)
       this.open(this.#mark.declaration)
     const { nextPosition } = this.queue
@@ -524,7 +524,6 @@ export class QueueSession extends Session {
       from,
       isPossiblyMissed,
     )
-    this.droppedCount += stats.droppedQueueFull - droppedBefore
     if (id === undefined || this.queue.nextPosition === nextPosition) return
     if (this.#wasResized || id.incarnation >= DEAD_LETTERS_FROM) this.#recentIds.add(id)
   }

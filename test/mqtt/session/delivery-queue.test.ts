@@ -15,7 +15,8 @@ describe('DeliveryQueue.openFrom', () => {
 
   it('skips an occupied position after the reserved range is full', () => {
     const queue = new DeliveryQueue({ messages: 0, bytes: 0, inflightBytes: 0 }, 100)
-    queue.addStored(12, 1)
+    const publication = brokerMessage('t', 'x', 1, false)
+    queue.addStored({ position: 12, publication, qos: 1, retain: false, subscriptionIdentifiers: [] })
     assert.deepEqual(insertThree(queue), [10, 11, 13])
   })
 

@@ -24,7 +24,7 @@ describe('QueueReader', () => {
   it('reads a stored message again if earlier messages filled the in-memory window during the previous read', async () => {
     const clock = new VirtualClock()
     const queue = new DeliveryQueue({ messages: 0, bytes: 0, inflightBytes: 0 }, 2)
-    queue.addStored(9, 1)
+    queue.addStored(message(9))
     let reads = 0
     const readQueue = async (): Promise<readonly StoredQueueEntry[]> => {
       // The second read finds the message, but two that arrived by another path fill the window.
@@ -49,7 +49,7 @@ describe('QueueReader', () => {
     it(`reports no damage if it is stopped during read ${stoppedRead} of a message`, async () => {
       const clock = new VirtualClock()
       const queue = new DeliveryQueue({ messages: 0, bytes: 0, inflightBytes: 0 }, 2)
-      queue.addStored(0, 1)
+      queue.addStored(message(0))
       let reads = 0
       const readQueue = async (): Promise<readonly StoredQueueEntry[]> => {
         if (++reads === stoppedRead) reader.stop()
@@ -67,7 +67,7 @@ describe('QueueReader', () => {
   it('does not call back `readBelow` if the read fails', async () => {
     const clock = new VirtualClock()
     const queue = new DeliveryQueue({ messages: 0, bytes: 0, inflightBytes: 0 }, 2)
-    queue.addStored(1, 1)
+    queue.addStored(message(1))
     const readQueue = (): Promise<never> => Promise.reject(new Error('I/O error'))
     const journal = { appended: 1, committed: 1, onCommitted: () => undefined, ...noDamage, readQueue }
     const reader = new QueueReader({ journal, clock, logger: silentLogger })
@@ -82,7 +82,7 @@ describe('QueueReader', () => {
   it('reloads a message that was found on a retry and then evicted from memory during a later read', async () => {
     const clock = new VirtualClock()
     const queue = new DeliveryQueue({ messages: 0, bytes: 0, inflightBytes: 0 }, 4)
-    for (const position of [1, 2]) queue.addStored(position, 1)
+    for (const position of [1, 2]) queue.addStored(message(position))
     let reads = 0
     const readQueue = async (_clientId: string, position: number): Promise<readonly StoredQueueEntry[]> => {
       // The first read finds nothing, as if the write were not yet committed. During the third, the loaded message is evicted.
