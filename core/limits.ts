@@ -440,9 +440,6 @@ export const limits = {
   /** Length at which the client history truncates names, topics and details. */
   clientHistoryTextLengthMax: 512,
   listedRefusalsMax: 100,
-  /** Events queued for one webhook; beyond it, or beyond `webhookBytesMax`, later ones are dropped (counted). */
-  webhookEventsMax: 10_000,
-  webhookBytesMax: 16 * 1024 * 1024,
   webhookBatchEventsMax: 500,
   /** Size of one webhook request, lowered for a while if the receiver finds one too large. A single larger event is sent alone. */
   webhookBatchBytesMax: 1024 * 1024,

@@ -15,6 +15,8 @@ import type { QueueOptions } from '../../core/ports/queues.ts'
 import type { SubscriptionMode } from '../../core/ports/subscription-mode.ts'
 import type { Random } from '../../core/ports/random.ts'
 import type { BrokerNode } from '../../src/node/broker-node.ts'
+import type { Caller } from '../../src/webhooks/webhook-receiver.ts'
+import type { WebhookConfig } from '../../src/webhooks/webhooks.ts'
 import { SeededRandom } from '../ports/seeded-random.ts'
 import { SimCoordinationService } from '../ports/sim-coordination-store.ts'
 import { VirtualClock } from '../ports/virtual-clock.ts'
@@ -132,6 +134,9 @@ export abstract class Environment {
   compileRules: CompileRules | undefined
   /** Receives the events of the brokers that start after this is set. */
   nodeEvents: NodeEvents | undefined
+  /** The webhooks of the brokers that start after this is set, by configured id. They take the place of `nodeEvents`. */
+  webhooks:
+    { of(nodeId: NodeId): readonly WebhookConfig[]; readonly callerOf: (url: string) => Caller } | undefined
   /** The machines with `node.dedicatedIndexWorker`. A change applies to the brokers that start after it. */
   readonly dedicatedMachines = new Set<NodeId>()
   readonly mode: SubscriptionMode

@@ -11,6 +11,7 @@ import type {
   PromotedReplicas,
   StoreReplication,
 } from '../../core/ports/replication/store-replication.ts'
+import { Webhooks } from '../../src/webhooks/webhooks.ts'
 import { BrokerNode } from '../../src/node/broker-node.ts'
 import { continuedTimeline } from '../../src/node/replication/promoted-replica.ts'
 import { startReplicaCleanup } from '../../src/node/replication/replica-cleanup.ts'
@@ -109,6 +110,27 @@ export class SimBroker {
     const restartNotice =
       promotedReplicas && new RestartNotice({ store: guard, clock, logger, keys }, RESTART_GRACE_MS)
     this.restartNotice = restartNotice
+    const room = world.capacityOf(transport.nodeId)
+    const requests = world.requests.member(transport)
+    const { cluster } = world
+    const webhooks =
+      world.webhooks &&
+      new Webhooks(
+        {
+          nodeId,
+          cluster,
+          webhooks: promotedReplica === undefined ? world.webhooks.of(configuredId ?? nodeId) : [],
+        },
+        {
+          clock,
+          random,
+          logger,
+          room,
+          requests,
+          journal: journals.webhookJournal,
+          callerOf: world.webhooks.callerOf,
+        },
+      )
     this.broker = new BrokerNode(
       {
         ...{
@@ -125,13 +147,14 @@ export class SimBroker {
         ...journals,
         integrity,
         ...(replica && { timelineMemory: continuedTimeline(journals.timelineMemory, replica, clock) }),
-        room: world.capacityOf(transport.nodeId),
+        room,
         access: {},
         ...(world.users && simulatedUsers(random, world.users.acls)),
-        requests: world.requests.member(transport),
+        webhooks,
+        requests: webhooks?.otherRequests ?? requests,
         connectors: promotedReplica === undefined ? world.connectors : undefined,
         compileRules: world.compileRules,
-        events: promotedReplica === undefined ? world.nodeEvents : undefined,
+        events: promotedReplica === undefined ? (webhooks ?? world.nodeEvents) : undefined,
         coordinationStore: guard,
         storeRefusal: guard.refusal,
         portMetrics: [],
