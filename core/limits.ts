@@ -178,8 +178,8 @@ export const limits = {
    */
   outboxWindowMessagesMax: 8192,
   outboxWindowBytesMax: 2 * 1024 * 1024,
-  /** Resync changes that a replica applies atomically; a larger resync leaves it ineligible for failover meanwhile. */
-  replicaChangesBytesMax: 64 * 1024 * 1024,
+  /** Memory for the resync changes that a replica applies atomically; a larger resync leaves it ineligible for failover meanwhile. */
+  replicaChangesBytesMax: 16 * 1024 * 1024,
   /** Bytes of changes buffered for a lagging replica; beyond it they are dropped, and a replica that misses any needs a full resync. */
   replicaBacklogBytesMax: 64 * 1024 * 1024,
   /** Operations that the local store accepts between two commits. The rest of a burst waits, but a batch is never split. */
