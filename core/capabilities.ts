@@ -23,6 +23,8 @@ export const capabilities = {
   webhookHandover: { protocolLevel: 5 },
   /** The member responds to ASK_SPACE frames (routing/WIRE.md). */
   orphanSpace: { protocolLevel: 5 },
+  /** The member does not limit a session's expiry interval by default (PROTOCOL 7.6). */
+  uncappedExpiry: { protocolLevel: 5 },
 } satisfies Record<string, Requirement>
 
 export type Capability = keyof typeof capabilities

@@ -10,7 +10,7 @@ import { isCount, type Fields } from '../../core/json-value.ts'
 import { limits } from '../../core/limits.ts'
 import { OVERLOAD_WAIT_MS } from '../../core/ports/admission.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
-import type { PeerAddress } from '../../core/ports/peer-transport.ts'
+import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { ArrivingSessions, ClaimRequest } from '../../core/ports/session-ownership.ts'
 import type { SessionPart, TailMark } from '../../core/ports/storage/session-journal.ts'
 import type { Timeline } from '../../core/timeline.ts'
@@ -63,6 +63,7 @@ export class TransferClaimant {
   readonly #channel: SessionChannel
   readonly #clock: Clock
   readonly #timeline: Pick<Timeline, 'now'>
+  readonly #transport: Pick<PeerTransport, 'capabilities'>
   readonly #arrivals: ArrivingSessions
   readonly #requests = new Map<number, PendingRequest>()
   readonly #windows = new Map<NodeId, RequestWindow>()
@@ -71,12 +72,18 @@ export class TransferClaimant {
   #lastId = 0
 
   constructor(
-    ports: { channel: SessionChannel; clock: Clock; timeline: Pick<Timeline, 'now'> },
+    ports: {
+      channel: SessionChannel
+      clock: Clock
+      timeline: Pick<Timeline, 'now'>
+      transport: Pick<PeerTransport, 'capabilities'>
+    },
     arrivals: ArrivingSessions,
   ) {
     this.#channel = ports.channel
     this.#clock = ports.clock
     this.#timeline = ports.timeline
+    this.#transport = ports.transport
     this.#arrivals = arrivals
     this.#channel.onType('answer', (from, fields) => this.#onAnswer(from, fields))
     this.#channel.onBytes(SNAPSHOT_BYTE, (...frame) => this.#onSnapshot(...frame))
@@ -221,8 +228,15 @@ export class TransferClaimant {
     const rest = restTo === undefined ? {} : { restTo }
     const mark: TailMark = { from: nodeId, token, position: nextPosition, ...rest }
     const others = keptMarks(tails.filter(({ from }) => from !== nodeId))
+    const mayBeCapped = !this.#transport.capabilities.supports(nodeId, 'uncappedExpiry')
     this.#arrivals.begin(
-      { ...session, ...reader.identity(), token, tails: [...others, mark] },
+      {
+        ...session,
+        ...reader.identity(),
+        token,
+        tails: [...others, mark],
+        ...(mayBeCapped && { mayBeCapped }),
+      },
       { nodeId, token },
     )
     return true

@@ -136,6 +136,14 @@ export class ExpirySweeper<Backlog, Message extends ExpiringMessage> {
     this.#scanBy(index.earliestMs)
   }
 
+  /** Returns the backlog's index, for another that takes over its messages, and forgets the backlog. */
+  release(backlog: Backlog): ExpiryIndex | undefined {
+    const { index, sweep } = this.#tracked.get(backlog) ?? {}
+    if (sweep !== undefined) index?.add(sweep.next, this.#ports.timeline.now())
+    this.forget(backlog)
+    return index
+  }
+
   /** Call when a backlog has ended. */
   forget(backlog: Backlog): void {
     const tracked = this.#tracked.get(backlog)

@@ -1,6 +1,8 @@
 /** Assembles the MQTT layer of a node: the services that connections share, and the events that affect all of them. */
 import { ConnectionEndLog } from '../../core/logging/connection-end-log.ts'
+import { withoutFormerCap } from '../../core/capped-expiry.ts'
 import { GrapevineError } from '../../core/errors.ts'
+import { ExpirySweeper } from '../../core/expiry/expiry-sweeper.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { AccessPolicy } from '../../core/ports/access-policy.ts'
 import type { MemoryHolder } from '../../core/ports/memory.ts'
@@ -17,6 +19,7 @@ import type { MqttOptions } from './mqtt-options.ts'
 import { OwnPublications } from './own-publications.ts'
 import { PresenceEvents } from './presence-events.ts'
 import { QueueTrimmer } from './session/queue-trimmer.ts'
+import { sessionBacklogs, type SessionSweeper } from './session/message-expiry.ts'
 import { QueueReader } from './session/queue-reader.ts'
 import { OutputScheduler } from './connection/output-scheduler.ts'
 import { RefusedRequests } from './connection/refused-requests.ts'
@@ -58,6 +61,7 @@ export class MqttBroker {
   readonly ended: ConnectionEndLog
   readonly #ports: MqttPorts
   readonly #reader: QueueReader
+  readonly #sweeper: SessionSweeper
   readonly #options: MqttOptions
   readonly #scheduler: OutputScheduler
   readonly #trimmer: QueueTrimmer
@@ -75,6 +79,7 @@ export class MqttBroker {
     this.slow = new SlowSubscribers(ports)
     this.windows = new InflightWindows(options, this.stats.queued)
     this.#reader = new QueueReader(ports)
+    this.#sweeper = new ExpirySweeper(ports, sessionBacklogs(ports.journal))
     this.#trimmer = new QueueTrimmer(ports)
     const { stats, ended, slow } = this
     const shared = {
@@ -115,6 +120,7 @@ export class MqttBroker {
       publications: this.publications,
       presence: this.presence,
       reader: this.#reader,
+      sweeper: this.#sweeper,
       windows: this.windows,
       overlaps: new OverlappingSubscriptions(options, ports.logger),
       repeats: this.repeats,
@@ -157,9 +163,13 @@ export class MqttBroker {
     const delivered: MessageId[] = []
     const retainedAtMs = await this.retained.restore(() => this.#assertFits())
     // The journal does not record which messages were sent, so load at least as many as a client could have had in flight.
-    const { queueWindow, inflightMax } = this.#options
-    const restore = (stored: StoredSession): void => {
+    const { queueWindow, inflightMax, expiryIntervalMax } = this.#options
+    const restore = (loaded: StoredSession): void => {
       this.#assertFits()
+      const { session } = loaded
+      const stored = session.mayBeCapped
+        ? { ...loaded, session: withoutFormerCap(session, expiryIntervalMax) }
+        : loaded
       this.presence?.restored(stored)
       this.sessions.restore(stored)
       for (const { id, isFromElsewhere } of stored.received) {
@@ -227,6 +237,7 @@ export class MqttBroker {
   serve(version: string): void {
     this.presence?.start()
     this.sessions.serve()
+    this.#sweeper.start()
     const { sysIntervalMs } = this.#options
     if (sysIntervalMs === 0) return
     const { sessions, retained, stats } = this
@@ -272,6 +283,7 @@ export class MqttBroker {
     this.sessions.stop()
     this.ended.summarize(true)
     this.#reader.stop()
+    this.#sweeper.stop()
     this.#trimmer.stop()
   }
 

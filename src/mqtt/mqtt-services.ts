@@ -22,6 +22,7 @@ import type { Timeline } from '../../core/timeline.ts'
 import type { BufferPool } from './connection/buffer-pool.ts'
 import type { ConnectMemory } from './connection/connect-memory.ts'
 import type { QueueTrimmer } from './session/queue-trimmer.ts'
+import type { SessionSweeper } from './session/message-expiry.ts'
 import type { QueueReader } from './session/queue-reader.ts'
 import type { OutputScheduler } from './connection/output-scheduler.ts'
 import type { SlowSubscribers } from './session/slow-subscribers.ts'
@@ -96,6 +97,7 @@ export interface MqttServices extends NodeServices {
   readonly passOnDenied: (clientId: ClientId) => void
   readonly ended: ConnectionEndLog
   readonly reader: QueueReader
+  readonly sweeper: SessionSweeper
   /** The part of `QueuePort` that is told when a consumer connects, disconnects or changes its subscriptions, or a session is lost. */
   readonly queues?:
     { subscriptionsChanged(clientId: ClientId): void; disown(clientId: ClientId): boolean } | undefined

@@ -1,5 +1,6 @@
 /** Assembles the sessions of a journal from its rows, which must arrive in key order (session-keys.ts). */
 import { PositionSet } from '../../core/collections/position-set.ts'
+import { ExpiryIndex } from '../../core/expiry/expiry-index.ts'
 import type { ClientId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type {
@@ -51,6 +52,7 @@ interface PartialSession extends StoredSession {
     bytes: number
     readonly ids: MessageId[]
     shared: SharedSpans | undefined
+    expiries?: ExpiryIndex
     last?: Publication
     overlap?: QueuedId[]
   }
@@ -226,6 +228,8 @@ function addToRest(loaded: PartialSession, row: QueuedRecord | ReferringRow): vo
   const { position, publication, target } = row
   const rest = (loaded.rest ??= { positions: new PositionSet(), bytes: 0, ids: [], shared: undefined })
   rest.positions.add(position)
+  if (publication.expiresAtMs !== undefined)
+    (rest.expiries ??= new ExpiryIndex()).add(position, publication.expiresAtMs)
   rest.bytes += bytesOf(row)
   if (loaded.session.queue !== undefined) rest.last = publication
   if (target !== undefined) (rest.shared ??= new SharedSpans()).add(target, publication.topic, position)

@@ -1,3 +1,4 @@
+import { FORMER_EXPIRY_INTERVAL_MAX } from '../../core/capped-expiry.ts'
 import type { ClientId } from '../../core/ids.ts'
 import type {
   QueuedRecord,
@@ -25,8 +26,9 @@ import { marksFormat, stringifyMarks, type SessionMarks } from './session-marks.
 /*
  * Bodies of the session journal's records (record-seal.ts defines the envelope):
  *
- *   session              flags (1: bit 0 disconnected, 1 has marks, 2 `unsentFrom` is 0), token epoch (8), token revision (8),
- *                        expiry interval s (4), disconnected at (8), marks (the rest; JSON, session-marks.ts)
+ *   session              flags (1: bit 0 disconnected, 1 has marks, 2 `unsentFrom` is 0, 3 an interval of seven days is not capped),
+ *                        token epoch (8), token revision (8), expiry interval s (4),
+ *                        disconnected at (8), marks (the rest; JSON, session-marks.ts)
  *   subscription         flags (1: bits 0–1 QoS, 2 no local, 3 retain as published, 4 has identifier, 5 has `fromPosition`,
  *                        6 `isLeft`, 7 `isRetainedPending`), identifier (4), `fromPosition` (8) if present
  *   subscription list    UTF-8 (subscription-list.ts)
@@ -74,7 +76,10 @@ export function encodeSession(
   const hasMarks = Object.values(found).some(mark => mark !== undefined)
   const marks = hasMarks ? stringifyMarks(found as SessionMarks) : ''
   const bytes = allocate('session', SESSION_BYTES + Buffer.byteLength(marks))
-  bytes.writeUInt8(bit(0, record.disconnectedAtMs !== undefined) | bit(1, hasMarks) | bit(2, isAllUnsent), 2)
+  const isUncapped =
+    record.expiryIntervalSeconds === FORMER_EXPIRY_INTERVAL_MAX && record.mayBeCapped !== true
+  const isOffline = record.disconnectedAtMs !== undefined
+  bytes.writeUInt8(bit(0, isOffline) | bit(1, hasMarks) | bit(2, isAllUnsent) | bit(3, isUncapped), 2)
   bytes.writeDoubleBE(record.token.epoch, 3)
   bytes.writeDoubleBE(record.token.revision, 11)
   bytes.writeUInt32BE(record.expiryIntervalSeconds, 19)
@@ -107,10 +112,13 @@ export function decodeSession(
 ): { session: SessionRecord; staged: StagedOrigin | undefined; isOver: boolean } {
   const bytes = unseal(key, record, 'session', SESSION_BYTES)
   const flags = bytes.readUInt8(2)
+  const expiryIntervalSeconds = bytes.readUInt32BE(19)
+  const mayBeCapped = expiryIntervalSeconds === FORMER_EXPIRY_INTERVAL_MAX && !hasBit(flags, 3)
   const session = {
     clientId,
     token: { epoch: bytes.readDoubleBE(3), revision: bytes.readDoubleBE(11) },
-    expiryIntervalSeconds: bytes.readUInt32BE(19),
+    expiryIntervalSeconds,
+    ...(mayBeCapped && { mayBeCapped }),
     disconnectedAtMs: hasBit(flags, 0) ? bytes.readDoubleBE(23) : undefined,
     ...(hasBit(flags, 2) && { unsentFrom: 0 }),
   }

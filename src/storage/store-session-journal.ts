@@ -69,7 +69,7 @@ export class StoreSessionJournal implements SessionJournal {
     this.#rows = new RowsByClient(secret)
     this.#writer = writer
     this.watermarks = new StoreWatermarkArchive(writer)
-    this.payloads = new StoreSharedPayloads(writer, this.#rows)
+    this.payloads = new StoreSharedPayloads(writer)
     this.#queues = new QueueRows(writer, this.payloads)
     this.#deleted = new DeletedQueues(writer, this.payloads, rows => this.#releaseSlot(rows))
   }

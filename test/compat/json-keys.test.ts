@@ -77,7 +77,7 @@ const tail: Required<TailMark> = {
   heldAt: 7,
   seen: ids(8),
 }
-const session: Required<SessionRecord> = {
+const session: Required<Omit<SessionRecord, 'mayBeCapped'>> = {
   clientId: 'c',
   token,
   expiryIntervalSeconds: 60,

@@ -86,7 +86,14 @@ describe('session part serialization', () => {
     const ids = [{ incarnation: 1, number: 2 }]
     // A new field does not compile until it is either in `migrating` or in this list.
     type OwnersField =
-      'token' | 'departure' | 'inflightWindow' | 'unsentFrom' | 'watermarkGroup' | 'queue' | 'arrivedAfter'
+      | 'token'
+      | 'departure'
+      | 'inflightWindow'
+      | 'unsentFrom'
+      | 'watermarkGroup'
+      | 'queue'
+      | 'arrivedAfter'
+      | 'mayBeCapped'
     const migrating: Required<Omit<SessionRecord, OwnersField | 'grant'>> = {
       clientId: 'c',
       expiryIntervalSeconds: 60,

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { LEVEL_SHIFT, PROTOCOL_LEVEL } from '../../core/capabilities.ts'
 import { NEVER_EXPIRES } from '../../core/limits.ts'
 import { skipTime } from '../../sim/age/scaling.ts'
 import { editDirectory } from '../../sim/world/directory-admin.ts'
@@ -47,6 +48,19 @@ describe('The lifetime of offline sessions in a cluster', function () {
       assert.deepEqual(held(), ['recent'])
       const findings = world.nodes.flatMap(({ broker }) => broker?.healthReport().findings ?? [])
       assert.equal(findings.filter(({ kind }) => kind === 'sessions-ended-early').length, 1)
+    })
+
+  for (const level of [4, PROTOCOL_LEVEL])
+    it(`keeps a session of seven days for longer only if it comes from 0.7.0, with protocol level ${level}`, async () => {
+      world = await ClusterWorld.start(1, { nodes: 2 }, ({ mesh }) =>
+        mesh.features.set('node-0', level << LEVEL_SHIFT),
+      )
+      ;(await world.connect('device', 'node-0', { expirySeconds: 604_800 })).disconnect()
+      await world.clock.advance(500)
+      world.node('node-0').restart('drain')
+      await world.clock.advance(20_000)
+      await pass(8 * DAY_MS)
+      assert.deepEqual(held(), level === 4 ? ['device'] : [])
     })
 
   it('frees space in etcd before it refuses new sessions, and spares those with messages', async () => {

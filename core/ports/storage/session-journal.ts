@@ -1,5 +1,6 @@
 import type { ClientId, FencingToken, Incarnation, NodeId } from '../../ids.ts'
 import type { PositionSet } from '../../collections/position-set.ts'
+import type { ExpiryIndex } from '../../expiry/expiry-index.ts'
 import type { MessageId, Publication } from '../../publication.ts'
 import type { QueueDeclaration } from '../queues.ts'
 import type { PendingForward, SharedTarget } from '../routing.ts'
@@ -92,6 +93,8 @@ export interface SessionRecord extends WatermarkRecord {
   readonly token: FencingToken
   /** Seconds the session outlives its connection; 0xFFFFFFFF = never expires. 0 only if changed to 0 after the session was stored. */
   readonly expiryIntervalSeconds: number
+  /** Set if the record comes from a release up to 0.7.0, which may have limited the interval to `FORMER_EXPIRY_INTERVAL_MAX`. */
+  readonly mayBeCapped?: true
   /**
    * Disconnect time in ms on the node's timeline; undefined while connected, or if the process died while connected.
    */
@@ -244,6 +247,8 @@ export interface UnloadedMessages {
   readonly ids: readonly MessageId[]
   /** Covers those that came from shared subscriptions. Any other is deleted with the session, instead of going to another member. */
   readonly shared: SharedSpans | undefined
+  /** Absent if none of these messages expires. */
+  readonly expiries?: ExpiryIndex | undefined
   /** The last of these messages; set for durable queues only. */
   readonly last?: Publication
   /** Set while tails are pending: a bounded selection of these messages, which a tail may bring again. */

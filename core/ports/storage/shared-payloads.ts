@@ -1,4 +1,3 @@
-import type { ClientId } from '../../ids.ts'
 import type { Publication } from '../../publication.ts'
 
 /**
@@ -10,8 +9,4 @@ export interface SharedPayloads {
   readonly count: number
   /** Returns the message with the buffer that other sessions already use for an equal payload, if any. */
   intern<Message extends { readonly publication: Publication }>(message: Message): Message
-  /** Finds the messages of the payloads whose messages have all expired by `nowMs`, one session per step. Changes may be made between steps. */
-  expired(
-    nowMs: number,
-  ): Iterator<{ readonly clientId: ClientId; readonly positions: readonly number[] }, undefined>
 }

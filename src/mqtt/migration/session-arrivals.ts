@@ -5,6 +5,7 @@
  * `SessionTails` receives the migration tails and `ArrivalWaits` limits the wait for them. Invariant: a message that arrives both in a tail
  * and directly is queued once, as long as `SessionArrival` remembers its id.
  */
+import { withoutFormerCap } from '../../../core/capped-expiry.ts'
 import { CountingAcceptance } from '../../../core/counting-acceptance.ts'
 import { compareTokens, type ClientId, type FencingToken, type Incarnation } from '../../../core/ids.ts'
 import type { MessageId } from '../../../core/publication.ts'
@@ -48,7 +49,8 @@ export class SessionArrivals implements ArrivingSessions {
     return leaving?.departure === undefined || !this.#refusedReturns.has(leaving) || isShort(leaving.queue)
   }
 
-  begin(record: SessionRecord, origin: StagedOrigin): void {
+  begin(received: SessionRecord, origin: StagedOrigin): void {
+    const record = withoutFormerCap(received, this.#services.options.expiryIntervalMax)
     const leaving = this.#components.held.get(record.clientId)
     if (leaving?.departure !== undefined) leaving.isReturning = true
     // This node's own tail mark proves the handover, even if its confirmation was lost.
@@ -189,7 +191,9 @@ export class SessionArrivals implements ArrivingSessions {
         received,
         known,
         will,
-        ...(kept && { rest: kept.rest }),
+        ...(kept && {
+          rest: { ...kept.rest, expiries: replaced && this.#services.sweeper.release(replaced) },
+        }),
       },
       sent,
     )

@@ -114,6 +114,11 @@ export class DeliveryQueue extends WaitingMessages {
     return first
   }
 
+  /** Like `firstFrom`, without the messages in flight. */
+  firstWaitingFrom(start: number): number {
+    return super.firstFrom(start)
+  }
+
   /** The messages in flight with their packet identifiers, in the order sent. */
   inflightMessages(): Iterable<readonly [packetId: number, message: QueuedMessage]> {
     return this.#inflight.entries().sort(([, a], [, b]) => a.position - b.position)

@@ -19,7 +19,6 @@ import { ColdSessions } from './cold-sessions.ts'
 import type { OrphanedMessages } from './orphaned-messages.ts'
 import type { Session } from './session.ts'
 import type { SessionOrphans } from './shared-messages.ts'
-import { PayloadExpiry } from './payload-expiry.ts'
 import { SessionExpiry } from './session-expiry.ts'
 import type { Wills } from '../wills/wills.ts'
 import { evictOldest } from '../../../core/collections/evict-oldest.ts'
@@ -45,7 +44,6 @@ export class HeldSessions implements SessionHolder {
   readonly #pending: PendingEstablishments
   readonly #byId = new Map<ClientId, Session>()
   readonly #expiry: SessionExpiry
-  readonly #payloadExpiry: PayloadExpiry
   readonly cold: ColdSessions
   /** Sessions that `Reauthorization` has yet to end because their user was deleted, or whose new identity stamp it has yet to store. */
   readonly unsettled = new Set<Session>()
@@ -75,7 +73,6 @@ export class HeldSessions implements SessionHolder {
       this.#byId.set(session.clientId, session)
       this.restored(session, disconnectedAtMs)
     })
-    this.#payloadExpiry = new PayloadExpiry(services, this.#byId)
     this.#expiry = new SessionExpiry(services, {
       loaded: this.#byId,
       candidates: beforeMs => (this.cold.earliestExpiryMs < beforeMs ? this.values() : this.#byId.values()),
@@ -190,7 +187,6 @@ export class HeldSessions implements SessionHolder {
   /** Ends the sessions that have expired. Call every second. */
   endExpired(): void {
     this.#expiry.check()
-    this.#payloadExpiry.check()
     for (const session of this.#unsavedDisconnects.splice(-SAVES_PER_SECOND))
       if (this.#byId.get(session.clientId) === session && isUnclaimed(session)) session.saveRecord()
     const oldestMs = this.#services.clock.now() - CONFIRMATION_MS_MAX

@@ -227,6 +227,8 @@ export abstract class SessionDelivery extends SessionSending {
     this.existingHistory?.arrival?.noteQueued(message)
     const copyCount = overlaps.copyCount(match)
     if (maySend && copyCount === 1 && this.sendAtOnce(queue, message, publication)) return true
+    if (publication.expiresAtMs !== undefined)
+      this.services.sweeper.add(this, position, publication.expiresAtMs)
     const mayUnload = this.isJournaled && !this.keepsForMerging(queue)
     if (mayUnload && (this.isDormant || queue.isBeyondWindow(position))) queue.addStored(message)
     else queue.add(message)

@@ -3,6 +3,7 @@
  * further object.
  */
 import type { Backlog } from '../../../core/disk-share.ts'
+import { bytesMaxWithExpired, messagesMaxWithExpired } from '../../../core/expiry/expiry-sweeper.ts'
 import type { ClientId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type {
@@ -16,6 +17,7 @@ import { loggedName } from '../client-warning.ts'
 import { DeliveryQueue, PACKET_IDS } from './delivery-queue.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import { TRIM_STEP_MESSAGES } from './queue-trimmer.ts'
+import type { SweptMessage } from './message-expiry.ts'
 import type { SessionClient } from './session-client.ts'
 import type { Subscriber } from './slow-subscribers.ts'
 import type { SessionHistory } from '../migration/session-history.ts'
@@ -57,6 +59,7 @@ export abstract class SessionQueue implements Backlog {
   abstract readonly subscriptions: Subscriber['subscriptions']
   abstract get client(): SessionClient | undefined
   abstract get tails(): readonly TailMark[]
+  abstract pump(): void
 
   get isConnected(): boolean {
     return this.attachedClient !== undefined
@@ -124,7 +127,22 @@ export abstract class SessionQueue implements Backlog {
     if (this.attachedClient === undefined && this.services.room.isFull) return false
     const { queueMessagesMax } = this.services.options
     const { messageCount = 0, byteCount = 0 } = this.existingQueue ?? {}
-    return messageCount < queueMessagesMax && byteCount + queuedBytes(publication) <= this.bytesMax
+    const bytes = queuedBytes(publication)
+    return (
+      (messageCount < queueMessagesMax && byteCount + bytes <= this.bytesMax) ||
+      this.fitsWithoutExpired(bytes)
+    )
+  }
+
+  /** Call for a full queue. True if a message may exceed the limits, because expired ones are about to be removed (PROTOCOL 1.19). */
+  protected fitsWithoutExpired(bytes: number): boolean {
+    const { sweeper, options } = this.services
+    if (!sweeper.isMakingRoom(this) || bytes > this.bytesMax) return false
+    const { messageCount, byteCount } = this.queue
+    return (
+      messageCount < messagesMaxWithExpired(options.queueMessagesMax) &&
+      byteCount + bytes <= bytesMaxWithExpired(this.bytesMax)
+    )
   }
 
   get isNodeSuspended(): boolean {
@@ -177,6 +195,7 @@ export abstract class SessionQueue implements Backlog {
     const queueBytesMax = this.admittedBytesMax(queue, isBacklog)
     let dropCount = 0
     while (queue.messageCount >= queueMessagesMax || queue.byteCount + byteCount > queueBytesMax) {
+      if (this.fitsWithoutExpired(byteCount)) return true
       const isWithinExcess =
         queue.messageCount < queueMessagesMax + limits.sessionExcessMessagesMax &&
         queue.byteCount + byteCount <= queueBytesMax + limits.sessionExcessBytesMax
@@ -234,6 +253,23 @@ export abstract class SessionQueue implements Backlog {
     if (!this.queue.drop(position)) return false
     this.forget(position)
     return true
+  }
+
+  /** Removes those of the expired messages that still wait, and returns their number. */
+  dropExpired(messages: readonly SweptMessage[]): number {
+    const { queue } = this
+    const sizeBefore = queue.size
+    for (const message of messages) {
+      // A delivery to a client that has begun must be completed [MQTT-4.3.3-7].
+      if (this.isClient && queue.mayBeSent(message.position)) continue
+      if (!queue.drop(message.position, message.bytes)) continue
+      this.forget(message.position)
+      this.existingHistory?.arrival?.noteRemoved(message)
+      this.countDrop('droppedExpired')
+    }
+    const count = sizeBefore - queue.size
+    if (count > 0) this.pump()
+    return count
   }
 
   /** Removes the messages below `position`, which the new owner has stored. */
@@ -298,6 +334,7 @@ export abstract class SessionQueue implements Backlog {
     this.reauthorizeBelow = Math.max(this.reauthorizeBelow, record.position + 1) // the message was authorized on another node
     const storeSequence = this.isJournaled ? this.services.journal.enqueue(this.clientId, record) : 0
     const { position, target } = record
+    this.services.sweeper.add(this, position, record.publication.expiresAtMs)
     if (target !== undefined) this.services.sharedRecipients.add(this.clientId)
     const queue = this.queue
     this.existingHistory?.arrival?.noteQueued(record)

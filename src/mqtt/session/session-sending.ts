@@ -234,6 +234,7 @@ export abstract class SessionSending extends SessionQueue {
   #insertCopy(copy: QueuedRecord & Pick<QueuedMessage, 'duplicate' | 'isCopy'>): void {
     const storeSequence = this.isJournaled ? this.services.journal.enqueue(this.clientId, copy) : 0
     this.queue.insert({ ...copy, storeSequence })
+    this.services.sweeper.add(this, copy.position, copy.publication.expiresAtMs)
     if (copy.isCopy === true) this.queue.lastCopyPosition = copy.position
     this.reauthorizeBelow = Math.max(this.reauthorizeBelow, copy.position + 1)
   }

@@ -294,6 +294,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
     this.#inflightWindow = sent?.size ?? Math.min(stored.session.inflightWindow ?? 0, stored.queue.length)
     const window = Math.max(this.#inflightWindow, this.services.options.inflightMax)
     const held = stored.queue.length === 0 ? Infinity : heldFrom(this.tails)
+    if (stored.rest?.expiries !== undefined) this.services.sweeper.restore(this, stored.rest.expiries)
     // The journal has no sent flags. Without `sent`, assume that the first `window` messages were sent, except those held for a tail.
     for (const entry of stored.queue) {
       const mayBeSent = this.queuedCount < window && entry.position < Math.min(held, unsentFrom ?? Infinity)
@@ -301,6 +302,8 @@ export class Session extends SessionDelivery implements LocalDelivery {
       if (wasSent && !this.services.windows.fillsShare(this.queuedCount, this.queue.byteCount))
         this.queue.unacknowledgedBelow = entry.position + 1
       this.queue.restore(entry, wasSent)
+      if ('publication' in entry)
+        this.services.sweeper.add(this, entry.position, entry.publication.expiresAtMs)
       if ('target' in entry && entry.target !== undefined) this.services.sharedRecipients.add(this.clientId)
     }
     if (stored.rest !== undefined) this.queue.restoreRest(stored.rest)
@@ -354,6 +357,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
     this.arrival?.end()
     this.services.slow.forget(this)
     this.services.repeats.forget(this)
+    this.services.sweeper.forget(this)
     this.existingQueue?.leaveTotals()
     this.existingQueue = undefined
     this.isEnded = true

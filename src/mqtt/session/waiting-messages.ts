@@ -400,11 +400,11 @@ export abstract class WaitingMessages {
     return message?.position === position ? message.duplicate : position < this.#sentBelow
   }
 
-  /** Removes the waiting message at this position. Returns false if there is none. */
-  drop(position: number): boolean {
+  /** Removes the waiting message at this position. Returns false if there is none. `bytes` is its size, if the caller knows that. */
+  drop(position: number, bytes?: number): boolean {
     const index = this.#indexOf(position)
     if (this.#waiting[index]?.position === position) this.count(this.#waiting.splice(index, 1)[0]!, -1)
-    else if (this.isStored(position)) this.#dropStored(position)
+    else if (this.isStored(position)) this.#dropStored(position, bytes)
     else return false
     return true
   }
@@ -424,11 +424,10 @@ export abstract class WaitingMessages {
     this.#head = 0
   }
 
-  /** Removes a disk-only message. Its size is unknown, so the average size is subtracted. */
-  #dropStored(position: number): void {
-    const bytes = this.#storedBytes / this.storedCount
+  /** Removes a disk-only message. If its size is unknown, the average size is subtracted. */
+  #dropStored(position: number, bytes = Math.floor(this.#storedBytes / this.storedCount)): void {
     this.#stored?.delete(position)
-    this.#countStored(-1, Math.floor(bytes))
+    this.#countStored(-1, Math.min(bytes, this.#storedBytes))
   }
 
   /** Binary search for the index of the first waiting message at or after `position`. */

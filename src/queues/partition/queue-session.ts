@@ -34,6 +34,7 @@ import {
 import { releaseHeld } from '../../mqtt/migration/arrival-waits.ts'
 import { withoutWaits } from '../../mqtt/migration/tail-marks.ts'
 import type { DeliveryQueue } from '../../mqtt/session/delivery-queue.ts'
+import type { SweptMessage } from '../../mqtt/session/message-expiry.ts'
 import { Session } from '../../mqtt/session/session.ts'
 import { isTransferred, parseConnectorOrigin, parseTarget, type TargetedMessage } from './dead-letter.ts'
 import { EnqueueTimes } from './enqueue-times.ts'
@@ -91,6 +92,8 @@ export class QueueSession extends Session {
   isMember: ((incarnation: Incarnation) => boolean) | undefined
   /** Ids that may arrive twice: those of restored messages, of transferred ones such as dead letters, and of all after a resize. */
   #recentIds = new RecentIds()
+  /** Messages that the sweep has removed since the last `send`. */
+  #sweptCount = 0
 
   constructor(
     clientId: ClientId,
@@ -125,10 +128,17 @@ export class QueueSession extends Session {
     this.onChanged()
   }
 
-  /** Passes waiting messages to the dispatcher. Returns how many had expired and were discarded instead. */
+  override dropExpired(messages: readonly SweptMessage[]): number {
+    const count = super.dropExpired(messages)
+    this.#sweptCount += count
+    return count
+  }
+
+  /** Passes waiting messages to the dispatcher. Returns how many expired ones were discarded since the last call. */
   send(): number {
     const { stats } = this.services
-    const before = stats.droppedExpired
+    const before = stats.droppedExpired - this.#sweptCount
+    this.#sweptCount = 0
     super.pump()
     return stats.droppedExpired - before
   }
@@ -494,7 +504,9 @@ export class QueueSession extends Session {
     const kept = publication.qos === 0 ? queuedCopyOf(publication) : publication
     const bytes = queuedBytes(kept)
     const maxBytes = this.#isTrimmed ? this.admittedBytesMax(this.queue) : Infinity
-    while (bytes <= maxBytes && this.queue.byteCount + bytes > maxBytes && this.dropOldest())
+    const isOverfull = bytes <= maxBytes && this.queue.byteCount + bytes > maxBytes
+    const mustDrop = isOverfull && !this.fitsWithoutExpired(bytes)
+    while (mustDrop && this.queue.byteCount + bytes > maxBytes && this.dropOldest())
       this.countDrop('droppedQueueFull')
     if (this.#mark !== undefined && this.queue.nextPosition >= this.#mark.positionsTo)
       this.open(this.#mark.declaration)

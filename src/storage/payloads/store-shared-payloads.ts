@@ -1,4 +1,3 @@
-import type { ClientId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { QueuedRecord, StoredQueueEntry } from '../../../core/ports/storage/session-journal.ts'
 import type { SharedPayloads } from '../../../core/ports/storage/shared-payloads.ts'
@@ -8,7 +7,7 @@ import { pagesOf } from '../pages.ts'
 import { corrupt } from '../record-seal.ts'
 import { queuedKey } from '../session-keys.ts'
 import type { QueueRow, ReferringRow } from '../session-record-codec.ts'
-import type { RowsByClient, SessionRows } from '../session-rows.ts'
+import type { SessionRows } from '../session-rows.ts'
 import { MessageBodies } from './message-bodies.ts'
 import { PayloadDigests } from './payload-digests.ts'
 import { PayloadReader, type ReadablePayload } from './payload-reader.ts'
@@ -23,8 +22,6 @@ const READ_BYTES = 1024 * 1024
 
 interface SharedPayload extends ReadablePayload {
   referenceCount: number
-  /** The latest expiry of the messages that have referred to it. */
-  expiresAtMs: number
   /** `RowRecovery.lossCount` when the row was last known to exist. */
   lossCount: number
 }
@@ -37,7 +34,6 @@ interface SharedPayload extends ReadablePayload {
  */
 export class StoreSharedPayloads implements SharedPayloads {
   readonly #writer: JournalWriter
-  readonly #active: Pick<RowsByClient, 'peek'>
   readonly #digests = new PayloadDigests()
   readonly #bodies = new MessageBodies()
   readonly #reader: PayloadReader
@@ -45,9 +41,8 @@ export class StoreSharedPayloads implements SharedPayloads {
   /** The payload that each queue position refers to. */
   readonly #references = new Map<SessionRows, Map<number, SharedPayload>>()
 
-  constructor(writer: JournalWriter, active: Pick<RowsByClient, 'peek'>) {
+  constructor(writer: JournalWriter) {
     this.#writer = writer
-    this.#active = active
     this.#reader = new PayloadReader(writer.reader, this.#digests)
   }
 
@@ -70,7 +65,6 @@ export class StoreSharedPayloads implements SharedPayloads {
   restore(rows: SessionRows, row: ReferringRow, isNeeded: boolean): StoredQueueEntry {
     const payload = this.#byDigest.get(row.reference.digest)
     if (payload === undefined) throw corrupt(queuedKey(rows.prefix, row.position), 'its payload is missing')
-    payload.expiresAtMs = Math.max(payload.expiresAtMs, row.publication.expiresAtMs ?? Infinity)
     this.setReference(rows, row.position, payload)
     return isNeeded ? this.#withPayload(row, this.#reader.readSync(payload)) : row
   }
@@ -93,7 +87,6 @@ export class StoreSharedPayloads implements SharedPayloads {
       payload.lossCount = this.#writer.recovery.lossCount
     }
     if (payload.buffer?.deref() !== bytes) payload.buffer = new WeakRef(bytes)
-    payload.expiresAtMs = Math.max(payload.expiresAtMs, publication.expiresAtMs ?? Infinity)
     return payload
   }
 
@@ -172,20 +165,9 @@ export class StoreSharedPayloads implements SharedPayloads {
     )
   }
 
-  *expired(nowMs: number): Generator<{ clientId: ClientId; positions: number[] }, undefined> {
-    const isExpired = ({ expiresAtMs }: SharedPayload): boolean => expiresAtMs <= nowMs
-    if (![...this.#byDigest.values()].some(isExpired)) return
-    for (const [rows, references] of this.#references) {
-      if (this.#active.peek(rows.clientId) !== rows) continue
-      const positions: number[] = []
-      for (const [position, payload] of references) if (isExpired(payload)) positions.push(position)
-      yield { clientId: rows.clientId, positions }
-    }
-  }
-
   #add(digest: string, length: number): SharedPayload {
     const { lossCount } = this.#writer.recovery
-    const payload = { digest, length, referenceCount: 0, expiresAtMs: -Infinity, lossCount }
+    const payload = { digest, length, referenceCount: 0, lossCount }
     this.#byDigest.set(digest, payload)
     return payload
   }

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { suspendForDays } from '../../support/system-suspend.ts'
 import { MqttHarness } from '../support/mqtt-harness.ts'
 
 describe('Session expiry', function () {
@@ -46,6 +47,24 @@ describe('Session expiry', function () {
     assert.ok(exists('a'))
     assert.equal(harness.broker.stats.sessionsExpired, 0)
   })
+
+  for (const [expiryIntervalMax, kept] of [
+    [Infinity, ['capped']],
+    [604_800, []],
+  ] as const)
+    it(`keeps ${kept.length} of the sessions that 0.7.0 has limited to a week, with a maximum of ${expiryIntervalMax}`, async () => {
+      harness = new MqttHarness({ expiryIntervalMax })
+      for (const clientId of ['capped', 'asked']) await visit(clientId, 604_800)
+      harness.journal.putSession({
+        ...harness.broker.sessions.held.get('capped')!.record(),
+        mayBeCapped: true,
+      })
+      await harness.clock.advance(1000)
+      harness = await harness.afterCrash({ expiryIntervalMax })
+      suspendForDays(harness.clock, 8)
+      await harness.clock.advance(2000)
+      assert.deepEqual(harness.broker.sessions.held.clientIds(), kept)
+    })
 
   it('ends sessions that expire at the same time in batches of 100', async () => {
     const options = { clean: false, properties: { sessionExpiryInterval: 5 } }
