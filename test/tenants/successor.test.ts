@@ -57,6 +57,26 @@ describe("a tenant that takes a deleted tenant's name", function () {
   })
   afterEach(() => assert.deepEqual(world.uncaughtErrors, []))
 
+  it("can be created while another tenant's orphaned messages wait for space", async () => {
+    await world.subscribe('ended', 'node-1', '$share/g/t', { ...BETA, answer: () => undefined })
+    const publisher = await world.connect('publisher', 'node-1', BETA)
+    for (let count = 0; count < 80; count++) {
+      assert(publisher.publish('t', 1, { isLarge: true, isImage: true }))
+      await world.clock.advance(20)
+    }
+    const member = await world.subscribe('member', 'node-2', '$share/g/t', {
+      ...BETA,
+      answer: () => undefined,
+    })
+    member.disconnect()
+    world.capacityOf('node-2').level = 'low'
+    await world.connect('ended', 'node-1', { ...BETA, cleanStart: true })
+    await deleteAcme()
+    assert(world.node('node-1').broker!.mqtt.sessions.orphans.count > 0)
+    await create('acme')
+    assert((await world.connect('successor', 'node-0', ACME)).isConnected)
+  })
+
   it('gets no will or shared-subscription message from a restored session, even one that had ended', async () => {
     ;(await world.subscribe('kept', 'node-1', '$share/kept/t', ACME)).disconnect()
     // A message in flight does not move to another member until the session ends.

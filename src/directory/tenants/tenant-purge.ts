@@ -61,7 +61,8 @@ export class TenantPurge {
       held.endOwned(session, 'deleted')
       left--
     }
-    if (deleting.size === 0 || this.#isFlushing || sessions.orphans.count > 0) return []
+    const hasOrphans = [...deleting].some(tenant => sessions.orphans.tenantCounts.of(tenant) > 0)
+    if (deleting.size === 0 || this.#isFlushing || hasOrphans) return []
     this.#flush()
     return withoutSessions.filter(tenant => retained.limits.tenantMessages.of(tenant) === 0)
   }

@@ -11,11 +11,13 @@
  */
 import { pause } from '../../../core/backoff.ts'
 import { CountingAcceptance } from '../../../core/counting-acceptance.ts'
+import { TenantCounter } from '../../../core/directory/tenant-counter.ts'
 import { tenantOfClientId } from '../../../core/directory/tenant-names.ts'
 import { errorMessage } from '../../../core/errors.ts'
-import type { NodeId } from '../../../core/ids.ts'
+import type { ClientId, NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import { oncePerTurn } from '../../../core/once-per-turn.ts'
+import type { GroupMessages } from '../../../core/ports/routing.ts'
 import type {
   OrphanSet,
   QueuedRecord,
@@ -23,7 +25,6 @@ import type {
   StoredQueueEntry,
 } from '../../../core/ports/storage/session-journal.ts'
 import { queuedBytes } from '../../../core/publication.ts'
-import type { SharedSpan } from '../../../core/shared-spans.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import { CommitWaiters } from './commit-waiters.ts'
 import type { Session } from './session.ts'
@@ -61,6 +62,8 @@ export class OrphanedMessages {
   readonly #turnSoon: () => void
   /** Number of messages still to be redistributed. It includes an ended session's other messages until they have been read from disk. */
   count = 0
+  /** `count` by the tenant of the messages' session. */
+  readonly tenantCounts = new TenantCounter()
 
   constructor(services: OrphanServices) {
     this.#services = services
@@ -73,8 +76,13 @@ export class OrphanedMessages {
     const { journal } = this.#services
     if (!session.isJournaled) return this.leave(session, inMemory)
     if (onDisk === undefined || session.isTenantDeleted || this.#abandon(onDisk.spans)) {
+      // Expired messages are counted as such when their turn comes.
+      const kept = inMemory.filter(
+        ({ target, publication }) =>
+          session.isExpired(publication) || !this.#abandon([{ target, topic: publication.topic, count: 1 }]),
+      )
       return journal.atomically(() => {
-        this.leave(session, inMemory)
+        this.leave(session, kept)
         journal.deleteSession(session.clientId)
       })
     }
@@ -83,8 +91,8 @@ export class OrphanedMessages {
   }
 
   /** A group's messages end with its last member (section 4.8.2). If they were read first, a later member would get the rest. */
-  #abandon(spans: readonly SharedSpan[]): boolean {
-    return this.#mayRedistribute && this.#services.router.moves.abandon(spans)
+  #abandon(groups: readonly GroupMessages[]): boolean {
+    return this.#mayRedistribute && this.#services.router.moves.abandon(groups)
   }
 
   /**
@@ -102,7 +110,7 @@ export class OrphanedMessages {
     }
     earlier.set.add(messages)
     earlier.storedAt = this.#services.journal.appended
-    this.count += messages.length
+    this.#count(session.clientId, messages.length)
   }
 
   #store(session: Session, messages: readonly SharedMessage[]): OrphanSet {
@@ -128,10 +136,10 @@ export class OrphanedMessages {
       for (const { position } of taken) session.forget(position)
       accepted = this.#redistribute(taken, nodes)
     })
-    this.count += taken.length
+    this.#count(session.clientId, taken.length)
     session.pump()
     await accepted
-    if (this.#isServing) this.#clear(set)
+    if (this.#isServing) this.#clear(session.clientId, set)
   }
 
   /**
@@ -162,7 +170,7 @@ export class OrphanedMessages {
       const tenant = tenantOfClientId(orphans.owner.clientId)
       if (tenant === undefined || !isDeleted(tenant)) continue
       this.#waiting.delete(orphans)
-      this.#clear(orphans.set)
+      this.#clear(orphans.owner.clientId, orphans.set)
     }
   }
 
@@ -188,14 +196,19 @@ export class OrphanedMessages {
 
   #enter(set: OrphanSet, owner: Orphans['owner']): Orphans {
     const orphans = { set, owner, storedAt: this.#services.journal.appended }
-    this.count += set.size
+    this.#count(owner.clientId, set.size)
     this.#waiting.add(orphans)
     this.wake()
     return orphans
   }
 
-  #clear(set: OrphanSet): void {
-    this.count -= set.size
+  #count(clientId: ClientId, change: number): void {
+    this.count += change
+    this.tenantCounts.add(tenantOfClientId(clientId), change)
+  }
+
+  #clear(clientId: ClientId, set: OrphanSet): void {
+    this.#count(clientId, -set.size)
     set.clear()
   }
 
@@ -221,7 +234,7 @@ export class OrphanedMessages {
     if (page === undefined || !this.#isServing) return // the journal has failed, or is about to be closed
     if (isAccepted) {
       orphans.set.remove(page.map(({ position }) => position))
-      this.count -= page.length
+      this.#count(orphans.owner.clientId, -page.length)
     } else await pause(this.#services.clock, SPACE_RETRY_MS)
     if (orphans.set.size > 0) this.#waiting.add(orphans)
     this.wake()

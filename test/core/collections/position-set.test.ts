@@ -3,9 +3,9 @@ import * as fc from 'fast-check'
 import { PositionSet } from '../../../core/collections/position-set.ts'
 
 describe('PositionSet', () => {
-  it('behaves like a sorted set when whole ranges are added and deleted, also at high positions', () => {
+  it('behaves like a sorted set when whole ranges are added and deleted, also at high positions', async () => {
     const steps = fc.array(fc.tuple(fc.boolean(), fc.nat(200), fc.nat(130), fc.integer({ min: 1, max: 3 })))
-    fc.assert(
+    await fc.assert(
       fc.property(steps, fc.constantFrom(0, 2 ** 45 + 7), (steps, base) => {
         const set = new PositionSet()
         const model = new Set<number>()
