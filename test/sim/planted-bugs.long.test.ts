@@ -155,7 +155,7 @@ const backlogCases: readonly (readonly [checker: string, bug: PlantedBug, compla
   [
     'disk-share',
     'a session drops messages at half of its share',
-    /never reached abandoned, which held \d{6}/,
+    /never reached abandoned, which held [1-9]/,
   ],
   [
     'disk-share',

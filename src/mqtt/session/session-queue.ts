@@ -157,12 +157,14 @@ export abstract class SessionQueue implements Backlog {
   addsToBacklog(_publication: Publication): boolean {
     if (this.departure === undefined) return this.attachedClient === undefined
     // The older messages do not count: they may stay for long, and the routes are withdrawn only once the last forwards are accepted.
-    const { nextPosition, restTo = 0 } = this.departure
+    return this.#bytesSince(this.departure) > limits.departureBacklogBytes
+  }
+
+  /** Estimates the size of the messages that have arrived since the session began to migrate away, and that the new owner still lacks. */
+  #bytesSince({ nextPosition, restTo = 0 }: DepartureMark): number {
     const { queue } = this
     const arrivedCount = queue.nextPosition - Math.max(nextPosition, restTo)
-    return (
-      queue.byteCount * Math.min(1, arrivedCount / Math.max(1, queue.size)) > limits.departureBacklogBytes
-    )
+    return queue.byteCount * Math.min(1, arrivedCount / Math.max(1, queue.size))
   }
 
   /** True if the queue is far enough below its limits for publishers under backpressure to resume. */
@@ -227,7 +229,9 @@ export abstract class SessionQueue implements Backlog {
   /** A queue that has reached its share keeps its size, even if the share falls. It still takes messages that were stored elsewhere. */
   protected admittedBytesMax(queue: DeliveryQueue, isBacklog = false): number {
     if (!this.sharesDisk) return this.bytesMax
-    if (isBacklog || queue.byteCount < this.bytesMax) return Infinity
+    // A message that is missing from a migration tail is lost, or arrives directly and is then delivered after the tail's later ones.
+    const countedBytes = this.departure === undefined ? queue.byteCount : this.#bytesSince(this.departure)
+    if (isBacklog || countedBytes < this.bytesMax) return Infinity
     return queue.byteCount
   }
 

@@ -112,6 +112,20 @@ describe('backlogs that share the disk', function () {
       assert.deepEqual(received('backend'), acknowledged())
     })
 
+    it('gets every new message, in order, while it migrates from a node where it is at its share', async () => {
+      await start()
+      const backend = await offline('backend', 'node-1')
+      await publish(20)
+      world.capacityOf('node-1').usableDiskBytes = 0
+      await world.clock.advance(2000)
+      world.node('node-2').disk.writeMs = 50 // messages still reach the previous owner meanwhile
+      backend.connect('node-2')
+      await world.clock.advance(20)
+      await publish(3, 20)
+      await world.clock.advance(5000)
+      assert.deepEqual(received('backend'), acknowledged())
+    })
+
     it('is limited by the disk of its replica host', async () => {
       await start({ nodes: 2 }, 2)
       world.capacityOf('node-1').usableDiskBytes = 100 * USABLE_BYTES
