@@ -15,7 +15,8 @@ import { AgingCluster, MACHINES, ClusterStuck } from './aging-cluster.ts'
 import type { Census } from './census.ts'
 import { Fleet } from './fleet.ts'
 import { MigrationProbe } from './migration-probe.ts'
-import { lowerLimits, skipTo, tombstoneSettings } from './scaling.ts'
+import { abandonSessions, measureMemory } from './random-id-fleet.ts'
+import { lowerLimits, skipTime, skipTo, tombstoneSettings } from './scaling.ts'
 import { JOB_STATES, SingleUseWorkload } from './single-use-workload.ts'
 import { measureState } from './take-census.ts'
 
@@ -23,6 +24,9 @@ import { measureState } from './take-census.ts'
 const DISCONNECT_MS = 1000
 /** Idle time after a skip, for the cleanups that have become due. */
 const CLEANUP_MS = 20_000
+/** A member that is short of memory ends sessions in steps. It gets this many hours, and runs for `SHORTAGE_HOUR_MS` of each. */
+const SHORTAGE_HOURS_MAX = 24
+const SHORTAGE_HOUR_MS = 1000
 
 export interface AgeOptions {
   readonly seed: number
@@ -132,10 +136,20 @@ class AgeRun {
     this.#count(consumers)
     fleet.disconnect()
     workload.disconnect()
+    await abandonSessions(this.#cluster, week)
     await world.clock.advance(DISCONNECT_MS)
+    await this.#passShortage()
     skipTo(week + 1, world)
     await world.clock.advance(CLEANUP_MS)
     this.#releaseRecords()
+  }
+
+  /** Must precede the skip, after which the fleet's own devices have been offline for almost seven days. */
+  async #passShortage(): Promise<void> {
+    for (let hour = 0; measureMemory(this.#cluster) && hour < SHORTAGE_HOURS_MAX; hour++) {
+      skipTime(3_600_000, this.#world)
+      await this.#world.clock.advance(SHORTAGE_HOUR_MS)
+    }
   }
 
   async #takeCensus(week: number): Promise<void> {

@@ -2,6 +2,7 @@
 import { limits } from '../../core/limits.ts'
 import type { RetainedSettings } from '../world/node-options.ts'
 import type { World } from '../world/world.ts'
+import { ENDLESS_SESSIONS_MAX } from './random-id-fleet.ts'
 
 const WEEK_MS = 7 * 86_400_000
 const TOMBSTONE_BYTES_MAX = 4096
@@ -57,6 +58,7 @@ export function describeScaling(seed: number): readonly string[] {
   const lowered = Object.entries(SMALL_LIMITS).map(([name, value]) => `${name} ${value}`)
   return [
     'The idle rest of each week is skipped, so every horizon of up to a week passes at its usual value.',
+    `A member's memory holds ${ENDLESS_SESSIONS_MAX} sessions that never expire.`,
     `Lowered limits: ${lowered.join(', ')}.`,
     ...(seed % 2 === 0 ? [] : [`Tombstones do not expire, and are limited to ${TOMBSTONE_BYTES_MAX} bytes.`]),
   ]
