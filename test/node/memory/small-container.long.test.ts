@@ -73,9 +73,8 @@ for (const workers of [1, 2])
       await writeFile(file, stringify(config, { aliasDuplicateObjects: false }))
       broker = BrokerProcess.withConfig(file, { wrapper: group.wrapper })
       await broker.untilReady()
-      ports = Array.from(broker.stdout.matchAll(/(?:mqtts?|ws):\/\/127\.0\.0\.1:(\d+)/g), ([, port]) =>
-        Number(port),
-      )
+      ports =
+        workers > 1 ? [broker.mqttPort] : (await broker.listenerUrls()).map(url => Number(new URL(url).port))
       bystander = await connectClient('bystander')
     })
 
