@@ -27,14 +27,16 @@ interface ClientSocket extends Socket {
 
 interface ClientWebSocket extends WebSocket {
   [STREAM]?: WebSocketStream
-  /** The library's parser. It has no public way to tell the size of an incomplete message. */
+  /** The library's parser. It has no public way to measure or discard an incomplete message. */
   readonly _receiver?: {
     /** The received part of the current frame. */
-    readonly _bufferedBytes: number
-    readonly _buffers: readonly unknown[]
+    _bufferedBytes: number
+    _buffers: unknown[]
     /** The earlier frames of the current message. */
-    readonly _messageLength: number
-    readonly _fragments: readonly unknown[]
+    _messageLength: number
+    _fragments: unknown[]
+    /** Makes it ignore further input. */
+    _errored: boolean
   } | null
 }
 
@@ -127,6 +129,13 @@ export class WebSocketStream implements ByteStream {
   destroy(): void {
     this.#abandonInput()
     this.#webSocket.terminate()
+    // The library would keep an incomplete message until the next event loop turn, while hundreds of other sockets are read.
+    const parser = this.#webSocket._receiver
+    if (parser === undefined || parser === null) return
+    parser._errored = true
+    parser._bufferedBytes = parser._messageLength = 0
+    parser._buffers = []
+    parser._fragments = []
   }
 
   received(bytes: Uint8Array): void {

@@ -159,8 +159,7 @@ for (const workers of [1, 2])
         const publish = { cmd: 'publish', topic: 't', qos: 0, dup: false, retain: false } as const
         const incomplete = encode(transport, { ...publish, payload: Buffer.alloc(1_000_000) }).subarray(0, -1)
         const senders: Socket[] = []
-        for (let index = 0; index < 300 * workers; index++)
-          senders.push(await open(transport, `half-${index}`))
+        for (let index = 0; index < 600; index++) senders.push(await open(transport, `half-${index}`))
         await Promise.all(senders.map(socket => new Promise(resolve => socket.write(incomplete, resolve))))
 
         await until(async () => (await shedCount()) > before, 'clients are shed')
