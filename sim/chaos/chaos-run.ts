@@ -34,6 +34,7 @@ import {
   waitForEmptyReaders,
   watchSharing,
 } from './index-sharing.ts'
+import { planLongPartition } from './long-partition-plan.ts'
 import { planMisconfigurations } from './misconfiguration-plan.ts'
 import { readRetained, watchOwnerships } from './observations.ts'
 import { ProbeWorkload } from './probe-workload.ts'
@@ -320,6 +321,9 @@ function randomFaults(world: World, options: ChaosOptions): Fault[] {
     ...(isMisconfigured ? planMisconfigurations(world, span) : []),
     ...(options.diskFaults === undefined ? [] : planDiskFaults(world, span)),
     ...(options.hasSharedIndex === true ? planSourceKills(world, span) : []),
+    ...(hasUsual && options.hasSmallDisks === true && options.seed % 2 === 0
+      ? planLongPartition(world, span)
+      : []),
   ].sort((a, b) => a.atMs - b.atMs)
   return planned.filter((_, index) => options.keptFaults?.includes(index) ?? true)
 }

@@ -150,7 +150,9 @@ const diskCases: readonly (readonly [bug: PlantedBug, seed: number, fault: numbe
   ['a node with an older disk overwrites its replica', 14, 2],
 ]
 
-/** Bugs that need small disks. Without faults, their seed passes the checkers and takes every kind of session and queue to its share. */
+const smallDisks = { nodes: 3, minutes: 1, isRoaming: true, replicationFactor: 2, hasSmallDisks: true }
+
+/** Bugs that need small disks, but no fault. */
 const backlogCases: readonly (readonly [checker: string, bug: PlantedBug, complaint: RegExp])[] = [
   [
     'disk-share',
@@ -208,18 +210,16 @@ const planted: readonly Planted[] = [
   })),
   ...backlogCases.map(([checker, bug, complaint]) => ({
     bug,
-    options: {
-      seed: 1,
-      nodes: 3,
-      minutes: 1,
-      isRoaming: true,
-      replicationFactor: 2,
-      hasSmallDisks: true,
-      keptFaults: [],
-    },
+    options: { ...smallDisks, seed: 1, keptFaults: [] },
     checker,
     complaint,
   })),
+  // The only fault of this seed is the long partition.
+  {
+    bug: 'an outbox drops messages at its share',
+    options: { ...smallDisks, seed: 2 },
+    checker: 'acknowledged-means-kept',
+  },
   ...complaints.map(([checker, bug, complaint]) => ({
     bug,
     options: optionsFor(checker, bug),

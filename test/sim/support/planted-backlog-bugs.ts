@@ -32,6 +32,17 @@ function dropAtQueueShare(): void {
   })
 }
 
+function dropAtOutboxShare(world: World): void {
+  world.onProcess = ({ forwarder }) => {
+    const isFull = forwarder.isOutboxRefusing.bind(forwarder)
+    const forward = forwarder.forward.bind(forwarder)
+    forwarder.isOutboxRefusing = () => false
+    forwarder.forward = (nodeId, ...rest) => {
+      if (!isFull(nodeId)) forward(nodeId, ...rest)
+    }
+  }
+}
+
 function refuseForSessions(world: World): void {
   const fullNodeId = (): string | undefined =>
     world.nodes.find(({ broker }) => broker?.mqtt.sessions.held.get('abandoned')?.hasRoom === false)?.nodeId
@@ -54,6 +65,7 @@ export const plantedBacklogBugs = {
   'a session drops messages at half of its share': halveSessionShare,
   'a session at its share drops its oldest messages': dropOldest,
   'a queue drops messages at its share': dropAtQueueShare,
+  'an outbox drops messages at its share': dropAtOutboxShare,
   'a session at its share refuses its publishers': refuseForSessions,
   'a queue still refuses its publishers when it has room': keepRefusing,
 }
