@@ -5,6 +5,7 @@
  * order (per key in an ordered queue), after retries that are due. Invariant: a message in flight is with one consumer, is parked for
  * transfer, is scheduled in `#retries`, or waits for an earlier message of its key or for the commit of its delivery count.
  */
+import { migrationPauseOf } from './migration-pause.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import { oncePerTurn } from '../../../core/once-per-turn.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
@@ -200,7 +201,7 @@ export class QueueDispatcher implements SessionClient {
 
   get #pause(): QueuePause | undefined {
     const isHeld = this.#declaration().part?.isHeld === true
-    return this.session.migrationPause ?? (isHeld ? { reason: 'resize', nodeIds: [] } : undefined)
+    return migrationPauseOf(this.session) ?? (isHeld ? { reason: 'resize', nodeIds: [] } : undefined)
   }
 
   /** True if a message waits in the session or a retry is due. */

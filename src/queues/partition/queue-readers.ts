@@ -5,6 +5,7 @@
  * Invariant: no message is inserted before one that a reader has read here. Readers stop at messages that wait for a migration tail, and
  * positions that were read are closed to late tail messages.
  */
+import { readCommitted } from './partition-reads.ts'
 import { errorMessage } from '../../../core/errors.ts'
 import { limits } from '../../../core/limits.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
@@ -113,7 +114,9 @@ export class QueueReaders {
         const before = reader.position
         const room = Math.min(reader.consumer.credit - reader.unacknowledgedCount, limits.queueWindow)
         const insertedAt = this.#session.insertedAt
-        const messages = this.#session.isCommitted(insertedAt) ? await this.#session.read(next, room) : []
+        const messages = this.#session.isCommitted(insertedAt)
+          ? await readCommitted(this.#session, next, room)
+          : []
         // Discard the page and read it again if a migration tail inserted a message meanwhile, since the page may lack that message.
         for (const message of insertedAt === this.#session.insertedAt ? messages : []) {
           if (message.position >= queue.holdFrom || !this.#isReady(reader)) break
@@ -158,7 +161,7 @@ export class QueueReaders {
     let high = queue.nextPosition
     while (low < high) {
       const middle = low + Math.floor((high - low) / 2)
-      const [message] = await this.#session.read(middle, 1)
+      const [message] = await readCommitted(this.#session, middle, 1)
       const enqueuedUs = message === undefined ? Infinity : metadataOf(message.publication).enqueuedUs
       if (message === undefined || enqueuedUs >= sinceUs) high = middle
       else {

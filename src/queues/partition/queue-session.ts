@@ -7,7 +7,7 @@ import {
 } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { LocalMatch } from '../../../core/ports/routing.ts'
-import type { QueueDeclaration, QueuePause } from '../../../core/ports/queues.ts'
+import type { QueueDeclaration } from '../../../core/ports/queues.ts'
 import type {
   QueuedRecord,
   QueueMark,
@@ -31,8 +31,6 @@ import {
   partitionRoute,
   queueOfPartition,
 } from '../../../core/queues/queue-partitions.ts'
-import { releaseHeld } from '../../mqtt/migration/arrival-waits.ts'
-import { withoutWaits } from '../../mqtt/migration/tail-marks.ts'
 import type { DeliveryQueue } from '../../mqtt/session/delivery-queue.ts'
 import type { SweptMessage } from '../../mqtt/session/message-expiry.ts'
 import { Session } from '../../mqtt/session/session.ts'
@@ -192,25 +190,6 @@ export class QueueSession extends Session {
     return declaration?.ordered === true && declaration.connector === undefined
   }
 
-  /**
-   * Why an ordered queue withholds messages after a migration. An offline node that is not a previous owner normally does not pause it:
-   * the messages pending on that node would arrive late without the migration too.
-   */
-  get migrationPause(): QueuePause | undefined {
-    if (this.tails.length === 0 || !this.waitsForTails) return undefined
-    const awaited = this.tails.filter(({ isPassed, heldAt }) => isPassed !== true || heldAt !== undefined)
-    const nodeIds = new Set(awaited.flatMap(({ from, unflushedNodes = [] }) => [from, ...unflushedNodes]))
-    return awaited.length === 0 ? undefined : { reason: 'migration', nodeIds: [...nodeIds] }
-  }
-
-  /** Stops waiting for previous owners that were removed from the cluster, since their backlog will never arrive. */
-  abandonTails(isRetired: (nodeId: NodeId) => boolean): void {
-    if (!this.tails.some(({ from, isPassed }) => isPassed !== true && isRetired(from))) return
-    this.history.tails = this.tails.map(mark => (isRetired(mark.from) ? withoutWaits(mark) : mark))
-    this.saveRecord()
-    releaseHeld(this)
-  }
-
   override get partitionRoute(): string | undefined {
     return (this.#partitionRoute ??= partitionRoute(this.declaredAs ?? this.#declaration()))
   }
@@ -261,32 +240,6 @@ export class QueueSession extends Session {
     if (message?.position !== position) throw new Error(`no message is in flight at position ${position}`)
     message.publication = publication
     return this.services.journal.enqueue(this.clientId, { ...message, publication })
-  }
-
-  /** Returns up to `max` committed messages from `position` on, in order. */
-  async read(position: number, max: number): Promise<readonly QueuedRecord[]> {
-    const { journal } = this.services
-    const { insertedAt } = this
-    const isSettled = this.isCommitted(insertedAt)
-    const committedBelow = this.isCommitted(journal.appended) ? this.queue.nextPosition : 0
-    const entries = await journal.readQueue(this.clientId, position, max)
-    // A damaged disk can omit rows silently. So can a read that overlaps an insertion, which the caller repeats.
-    const found = entries.length > 0 ? entries : [{ position: committedBelow }]
-    for (const missing of isSettled && insertedAt === this.insertedAt ? this.#omitted(position, found) : []) {
-      if (await journal.recoverQueued(this.clientId, missing)) return this.read(position, max)
-      if (missing >= this.queue.firstStored && !this.queue.isOver) this.removeWaiting(missing)
-    }
-    return entries.filter(entry => 'publication' in entry)
-  }
-
-  /** Returns the positions of the queued messages that lie between `from` and the last of `found`, but are not among them. */
-  #omitted(from: number, found: readonly { readonly position: number }[]): number[] {
-    const omitted: number[] = []
-    for (const { position } of found) {
-      while (from < position && (from = this.queue.firstFrom(from)) < position) omitted.push(from++)
-      from = position + 1
-    }
-    return omitted
   }
 
   override countDrop(cause: Parameters<Session['countDrop']>[0]): void {

@@ -5,6 +5,7 @@
  * stays until it migrates or fails over. Invariant: a partition is opened only after this node has claimed its session, and is closed when
  * this node gives the session up.
  */
+import { abandonTails } from '../partition/migration-pause.ts'
 import { NEVER_EXPIRES } from '../../../core/limits.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import { mix32, TopicHasher } from '../../../core/interest-hash.ts'
@@ -168,7 +169,7 @@ export class OwnedQueues {
       else if (open !== undefined && partitionRoute(open.declaration) !== partitionRoute(declaration))
         this.#detach(name, session)
       if (session.departure !== undefined) continue
-      session.abandonTails(this.#ports.isRetired)
+      abandonTails(session, this.#ports.isRetired)
       const { declaredAs, successor } = session
       if (declaredAs !== undefined && successor !== undefined) {
         // A superseded session must be discarded instead: its messages have been delivered by a later owner.
