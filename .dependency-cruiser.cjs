@@ -11,6 +11,8 @@ const featureAdapters = '^src/(connectors/(types|mapping|sinks)|rules/pipeline)/
 /** The only cores that may use Node's socket internals. */
 const socketOwners = ['src/mesh', 'src/listeners']
 const socketInternals = '^src/system/socket-internals\\.ts$'
+/** The listeners empty V8's young generation, and the memory guard collects the whole heap. */
+const collector = '^src/system/collector\\.ts$'
 
 /** Matches a package at any depth of node_modules. */
 const vendor = names => `node_modules/(${names})/`
@@ -97,6 +99,7 @@ module.exports = {
         pathNot: [
           `^${folder}/|^core/|node_modules`,
           ...(socketOwners.includes(folder) ? [socketInternals] : []),
+          ...(folder === 'src/listeners' ? [collector] : []),
         ],
         dependencyTypesNot: ['core'],
       },
@@ -216,9 +219,9 @@ module.exports = {
       from: { path: '^sim/', pathNot: '^sim/calibrate' },
       to: {
         path: `${adapters}|${wiring}|^test/|^bench/(?!document/)`,
-        // Store and gossip logic that does no I/O of its own, so the simulator can use it.
+        // Store, gossip and webhook logic that does its I/O through ports, so the simulator can use it.
         pathNot:
-          '^src/storage/(paced-store|lingering-store|write-buffer|session-keys|session-record-codec|sequenced-store|journal-writer|retained-checkpoint|integrity/.*|payloads/payload-rows|replication/(replicated-store|replication-frames|preload-store|guarded-replica-stores|local-store-replication)|store-journals|store-(epoch|timeline)-memory|store-.*-journal)\\.ts$|^coordination/embedded/(key-value-state|watch-hub)\\.ts$|^(gossip/gossipsub-adapter|src/mesh/silent-logger)\\.ts$',
+          '^src/storage/(paced-store|lingering-store|write-buffer|session-keys|session-record-codec|sequenced-store|journal-writer|retained-checkpoint|integrity/.*|payloads/payload-rows|replication/(replicated-store|replication-frames|preload-store|guarded-replica-stores|local-store-replication)|store-journals|store-(epoch|timeline)-memory|store-.*-journal)\\.ts$|^coordination/embedded/(key-value-state|watch-hub)\\.ts$|^(gossip/gossipsub-adapter|src/mesh/silent-logger|src/webhooks/(webhooks|webhook-receiver))\\.ts$',
       },
     },
     {

@@ -2,7 +2,7 @@ import { freemem, totalmem } from 'node:os'
 import { constants, PerformanceObserver } from 'node:perf_hooks'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { gauge } from '../../core/metric-builders.ts'
-import { newCollector } from '../system/release-memory.ts'
+import { newCollector } from '../system/collector.ts'
 import { HeapGrowth, type Heap } from './heap-growth.ts'
 
 const GROWTH_CHECK_INTERVAL_MS = 5000

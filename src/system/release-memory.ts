@@ -1,6 +1,6 @@
 /** Returns free memory to the operating system. V8 and glibc would keep it, and the container's limit would count it as used. */
-import { getHeapStatistics, setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
+import { getHeapStatistics } from 'node:v8'
+import { newCollector } from './collector.ts'
 
 /** If a collection empties this much of the heap, a slower one follows, because V8 keeps the empty pages. */
 const EMPTIED_BYTES_MIN = 16 * 1024 * 1024
@@ -18,16 +18,6 @@ export function releaseMemory(): void {
   // A helper thread frees the buffers, and the next collection waits for it.
   collect({ type: 'minor' })
   trim()
-}
-
-/** Returns V8's `gc`, without defining it in the global scope. */
-export function newCollector(): NodeJS.GCFunction {
-  // `gc` exists only in contexts that are created after the flag is set.
-  setFlagsFromString('--expose-gc')
-  const collector = runInNewContext('gc') as NodeJS.GCFunction
-  // V8 rejects cached code that was compiled under other flags, and processes differ in which modules they have loaded by now.
-  setFlagsFromString('--no-expose-gc')
-  return collector
 }
 
 /**
