@@ -291,7 +291,8 @@ export class BrokerQueues implements QueueControl, Feature {
   }
 
   bytesMaxOf(declaration: QueueDeclaration): number {
-    return partitionBytesMax(declaration, this.#ports.diskShare)
+    // The share is infinite while the free disk space is unknown, which JSON cannot express.
+    return Math.min(partitionBytesMax(declaration, this.#ports.diskShare), Number.MAX_SAFE_INTEGER)
   }
 
   declared(): readonly QueueDeclaration[] {

@@ -162,7 +162,7 @@ describe(`backlogs of ${COUNT} messages on nodes with ${MEMORY_MIB} MiB @soak`, 
   })
 
   it('are delivered completely', async () => {
-    const [program = '', ...args] = [...lab.network.enter(RECEIVER.host), process.execPath, receiverScript]
+    const [program, ...args] = [...lab.network.enter(RECEIVER.host), process.execPath, receiverScript]
     receiver = spawn(program, [...args, RECEIVER.address, String(RECEIVER.port), String(2 * COUNT)])
     let sunkCount = 0
     createInterface({ input: receiver.stdout! }).on('line', line => (sunkCount = Number(line)))

@@ -18,6 +18,9 @@ const RETIRED_EVENTS = [
   'connector.awaiting-upgrade',
   'node.waiting-for-failover',
   'replica.newer',
+  'storage.payloads-unshared',
+  'storage.unsharing-payloads',
+  'webhook.loss-save-failed',
   'webhook.lost-at-shutdown',
   'webhook.lost-in-crash',
 ]

@@ -73,7 +73,7 @@ const hereSchema = responseSchema('The queues that the responding node owns.', {
 })
 
 const queueViewSchema = declarationSchema.extend({
-  maxBytes: z.number().describe('The size limit of the queue.'),
+  maxBytes: z.int().describe('The size limit of the queue.'),
   sharesDisk: z
     .literal(true)
     .optional()
