@@ -20,6 +20,9 @@ const message: Publication = {
   ...{ properties: undefined, expiresAtMs: undefined, publisher: '' },
 }
 
+/** These tests remove no expired message. */
+const idleSweeper = { add: () => undefined, isMakingRoom: () => false }
+
 /** Opens an unordered queue with one consumer. Its store commits only when the test calls `commit`. */
 function openQueue(name: string, options: Partial<QueueDeclaration> = {}) {
   const commits: (() => void)[] = []
@@ -35,6 +38,7 @@ function openQueue(name: string, options: Partial<QueueDeclaration> = {}) {
     room,
     diskShare: new DiskShare(clock),
     scheduler,
+    sweeper: idleSweeper,
     random: new SeededRandom(1),
     slow: { onQueueShrunk: () => undefined },
     stats: broker.stats,
@@ -154,7 +158,16 @@ describe('QueueSession', () => {
   it('counts the messages that it drops to make room for a migration tail', () => {
     const { clock, journal, room, diskShare, broker } = new MqttHarness()
     const slow = { mayExceed: () => false, dropped: () => undefined }
-    const services = { clock, journal, room, diskShare, slow, stats: broker.stats, options: defaultOptions }
+    const services = {
+      clock,
+      journal,
+      room,
+      diskShare,
+      slow,
+      sweeper: idleSweeper,
+      stats: broker.stats,
+      options: defaultOptions,
+    }
     const declarations = { parts: new Map([['jobs', { name: 'jobs', maxBytes: 25_000 }]]) }
     const token = { epoch: 1, revision: 1 }
     const session = new QueueSession(
