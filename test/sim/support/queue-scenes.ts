@@ -78,6 +78,10 @@ const scenes = {
     const queue = await stage.declare({ deadLetters: letters }, stage.ownerOf(letters))
     const owner = stage.ownerOf(queue)
     const worker = stage.client('w', () => useless, queue)
+    // The queue stores that it has had a consumer, and delivers only after that commit.
+    worker.connect(stage.otherThan(owner).nodeId)
+    await stage.pass(2)
+    worker.dropConnection(false)
     await stage.publish(owner, queue, 1)
     owner.disk.writeMs = 60_000
     worker.connect(stage.otherThan(owner).nodeId)
