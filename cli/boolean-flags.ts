@@ -18,7 +18,6 @@ export function applyBooleanValues(args: readonly string[], argv: Record<string,
   // The last occurrence of a flag wins.
   const values = new Map<string, string | undefined>()
   for (const arg of args) {
-    if (arg === '--') break
     const [, name, text] = /^--(?:no-)?([^=]+)(?:=(.*))?$/s.exec(arg) ?? []
     if (name !== undefined) values.set(name, text)
   }

@@ -52,8 +52,3 @@ export function withLists<T>(yargs: Argv<T>, lists: readonly string[]): Argv<T> 
       if (name !== '_' && !lists.includes(name) && Array.isArray(value)) argv[name] = value.at(-1)
   }, true)
 }
-
-/** Returns a command's only positional argument, which is `assigned` unless it follows `--`. yargs does not assign those. */
-export function operandOf(argv: ArgumentsCamelCase, assigned: string | undefined): string | undefined {
-  return assigned ?? argv._[1]?.toString()
-}

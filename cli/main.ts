@@ -8,6 +8,7 @@ import { keepingAlive } from '../src/system/keep-alive.ts'
 import { COMMAND_MISSING, reportError, UsageError } from './errors.ts'
 import { io, print, setExitCode, withIo, type CommandIo } from './io.ts'
 import { addCommands } from './commands/all-commands.ts'
+import { markOperands, withMarkedOperands } from './operands.ts'
 import { overview, USAGE } from './overview.ts'
 
 const HELP_COLUMNS_MAX = 140
@@ -50,7 +51,7 @@ async function execute(args: readonly string[]): Promise<number> {
 
 /** Parses the arguments and runs the command. A command reports failure with `setExitCode` or by throwing. */
 async function parse(args: readonly string[]): Promise<void> {
-  const joined = joinBooleanValues(args)
+  const joined = markOperands(joinBooleanValues(args))
   const parser = await parserOf(joined)
   try {
     // Given a callback, yargs passes it the text for --help and --version instead of writing to the console.
@@ -83,7 +84,7 @@ function helpColumns(): number {
 }
 
 async function parserOf(args: readonly string[]): Promise<Argv> {
-  return (await addCommands(yargs([...args]), args[0]))
+  return (await addCommands(withMarkedOperands(yargs([...args])), args[0]))
     .scriptName('grapevine')
     .usage(USAGE)
     .version(packageVersion())

@@ -2,7 +2,7 @@ import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { renderExplanation } from '../../views/explain-view.ts'
 import { UsageError } from '../../errors.ts'
 import { withRemoteGroupMembers } from '../../admin/remote-group-members.ts'
-import { defineCommand, operandOf, TEXT } from '../../define-command.ts'
+import { defineCommand, TEXT } from '../../define-command.ts'
 import { printResult } from '../../io.ts'
 import { routingOps } from '../../../src/schemas/admin/routing.ts'
 
@@ -36,7 +36,7 @@ export const explainCommand = defineCommand({
       }),
   handler: async argv => {
     const client = adminClient(argv)
-    const topic = operandOf(argv, argv.topic)
+    const { topic } = argv
     if (topic === undefined)
       throw new UsageError('a topic is required; example: grapevine explain site/7/temperature')
     const question = { topic, qos: argv.qos, publisher: argv.publisher }

@@ -4,7 +4,7 @@ import { UsageError } from '../../errors.ts'
 import { dateTime } from '../../../core/time-text.ts'
 import { itemTable, printableName } from '../../views/table.ts'
 import { printResult } from '../../io.ts'
-import { defineCommand, operandOf } from '../../define-command.ts'
+import { defineCommand } from '../../define-command.ts'
 
 export const historyCommand = defineCommand({
   command: 'history [client]',
@@ -15,7 +15,7 @@ export const historyCommand = defineCommand({
       describe: 'a client id; put it after -- if it begins with a dash',
     }),
   handler: async argv => {
-    const clientId = operandOf(argv, argv.client)
+    const clientId = argv.client
     if (clientId === undefined)
       throw new UsageError('a client id is required; example: grapevine history sensor-7')
     const history = await adminClient(argv).call(historyOps.show, { clientId })

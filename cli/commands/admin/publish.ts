@@ -20,11 +20,7 @@ export const publishCommand = defineCommand({
       .option('qos', { ...TEXT, default: '0', describe: '0, 1 or 2' })
       .option('retain', toggle('retain the message; an empty payload deletes the retained message')),
   handler: async argv => {
-    const { retain } = argv
-    // yargs does not assign arguments after -- to positionals.
-    const [topic, message] = [argv.topic, argv.message, ...argv._.slice(1).map(String)].filter(
-      text => text !== undefined,
-    )
+    const { topic, message, retain } = argv
     if (topic === undefined)
       throw new UsageError('a topic is required; example: grapevine publish site/7/lamp on')
     const qos = wholeNumber('qos', argv.qos, 0, 2) as QoS

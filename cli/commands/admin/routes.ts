@@ -6,7 +6,7 @@ import { GrapevineError } from '../../../core/errors.ts'
 import { UsageError } from '../../errors.ts'
 import { renderHolders, renderRoutes } from '../../views/routes-view.ts'
 import { isTooLongForQuery } from './explain.ts'
-import { defineCommand, operandOf, TEXT, type ArgumentsOf } from '../../define-command.ts'
+import { defineCommand, TEXT, type ArgumentsOf } from '../../define-command.ts'
 import { printResult } from '../../io.ts'
 
 type RoutesArguments = ArgumentsOf<typeof routesCommand>
@@ -25,7 +25,7 @@ export const routesCommand = defineCommand({
       .option('offset', { ...TEXT, default: '0', describe: 'number of filters to skip' }),
   handler: async (argv): Promise<void> => {
     const client = adminClient(argv)
-    const filter = operandOf(argv, argv.filter)
+    const { filter } = argv
     if (filter !== undefined) {
       if (isTooLongForQuery(filter)) throw new UsageError('the filter is too long for the admin API')
       const view = await client.call(routingOps.holders, { filter })

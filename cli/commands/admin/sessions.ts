@@ -14,7 +14,7 @@ import { fetchListing, LISTING_OPTIONS } from '../../admin/listing.ts'
 import { UsageError } from '../../errors.ts'
 import { renderRemoval, renderSession, renderSessions, renderSubscribed } from '../../views/sessions-view.ts'
 import { printableName } from '../../views/table.ts'
-import { defineCommand, operandOf, TEXT, toggle, type ArgumentsOf } from '../../define-command.ts'
+import { defineCommand, TEXT, toggle, type ArgumentsOf } from '../../define-command.ts'
 import { printResult } from '../../io.ts'
 
 type SessionsArguments = ArgumentsOf<typeof sessionsCommand>
@@ -51,7 +51,7 @@ export const sessionsCommand = defineCommand({
       .option('dry-run', toggle('show what --delete or --unsubscribe would remove')),
   handler: async (argv): Promise<void> => {
     const client = adminClient(argv)
-    const id = operandOf(argv, argv.id)
+    const { id } = argv
     if (argv.subscribe !== undefined)
       return printResult(argv, await subscribe(client, id, argv.subscribe, argv), renderSubscribed)
     if (argv.qos !== undefined) throw new UsageError('--qos needs --subscribe')

@@ -5,7 +5,7 @@ import { say, UsageError } from '../../errors.ts'
 import { printableName } from '../../views/table.ts'
 import { renderTrace } from '../../views/trace-view.ts'
 import { counted } from '../../../core/plural.ts'
-import { defineCommand, operandOf, TEXT } from '../../define-command.ts'
+import { defineCommand, TEXT } from '../../define-command.ts'
 import { print } from '../../io.ts'
 import { interruptibly, sleep } from '../../waiting.ts'
 
@@ -32,7 +32,7 @@ export const traceCommand = defineCommand({
       .option('count', { ...TEXT, default: '10', describe: 'maximum number of messages' }),
   handler: async argv => {
     const client = adminClient(argv)
-    const filter = operandOf(argv, argv.filter)
+    const { filter } = argv
     if (filter === undefined)
       throw new UsageError('a topic filter is required; example: grapevine trace "site/7/#"')
     if (filter.startsWith('$share/'))
