@@ -29,7 +29,7 @@ describe('operands after --', () => {
     ['queues', 'delete', 'orders'],
     ['users', 'delete', 'ann'],
     ['publish', 'a/b', 'on'],
-  ] as const)
+  ] as [string, ...string[]][])
     it(`count like those before it in \`${command}\``, async () => {
       const expected = await requestsOf(command, ...operands)
       assert.notDeepEqual(expected, [])
