@@ -113,8 +113,11 @@ export class SessionArrival {
     this.#setPosition(deliveryId(message), message.position)
   }
 
-  /** Call when a message leaves a position that another message can still get. */
-  noteRemoved(message: QueuedId): void {
+  /**
+   * Call when a message leaves a position that another message can still get, or is dropped without getting one. The next owner then learns
+   * its id, and does not deliver a tail's copy of it after newer messages.
+   */
+  noteRemoved(message: Omit<QueuedId, 'position'>): void {
     this.#setPosition(deliveryId(message), NOT_QUEUED)
   }
 

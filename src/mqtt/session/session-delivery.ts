@@ -206,8 +206,12 @@ export abstract class SessionDelivery extends SessionSending {
   #enqueue(publication: Publication, match: LocalMatch, retain: boolean, maySend = true): boolean {
     const queue = this.queue
     const byteCount = queuedBytes(publication)
-    if (!this.makeRoom(queue, byteCount, publication.isBacklog)) return false
     const { subscriptionIdentifiers, group, filter } = match
+    const target = group === undefined || filter === undefined ? undefined : { group, filter }
+    if (!this.makeRoom(queue, byteCount, publication.isBacklog)) {
+      this.existingHistory?.arrival?.noteRemoved({ publication, target })
+      return false
+    }
     const { journal, overlaps } = this.services
     const position = queue.nextPosition
     const qos = qosOf(publication, match)
@@ -217,7 +221,7 @@ export abstract class SessionDelivery extends SessionSending {
       retain,
       subscriptionIdentifiers,
       publication,
-      target: group === undefined || filter === undefined ? undefined : { group, filter },
+      target,
       duplicate: false,
       // A QoS 2 message must not go to another member once sent, so the choice of member is committed first
       // [MQTT-4.8.2-5].

@@ -22,11 +22,11 @@ describe('A migrating session with a backlog that is too long for memory', funct
     cluster.nodes.get(nodeId) ?? assert.fail(`${nodeId} is down`)
   const queuedOn = (nodeId: string): number => node(nodeId).broker.sessions.held.get('x')?.queuedCount ?? 0
 
-  async function start(nodeIds = ['a', 'b', 'c']): Promise<void> {
+  async function start(nodeIds = ['a', 'b', 'c'], options = OPTIONS): Promise<void> {
     cluster = new MigrationCluster()
     published = inMemoryPeak = 0
     connections = []
-    await cluster.start([...nodeIds, 'publisher'], OPTIONS)
+    await cluster.start([...nodeIds, 'publisher'], options)
     const client = node('a').dial('x')
     await cluster.advance(20)
     client.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 't', qos: 2 }] })
@@ -291,6 +291,31 @@ describe('A migrating session with a backlog that is too long for memory', funct
     resume()
     await cluster.boot('down', stopped.disk, OPTIONS)
     await assertCompleteOn('b')
+  })
+
+  it('does not get a message that it has missed at its limit from an earlier owner’s tail, after newer ones', async () => {
+    await start(['a', 'b', 'c', 'down'], { ...OPTIONS, queueMessagesMax: 2000 })
+    await publish(2000)
+    const stopped = node('down')
+    await cluster.kill(stopped) // keeps the routes of `a` in use
+    pauseTail('a', 'b', 2000)
+    const visitor = await connect('b')
+    visitor.vanish()
+    await advance(limits.tailWaitMs + 2000)
+    await publish(10)
+    await advance(200)
+    assert.equal(node('b').broker.stats.droppedQueueFull, 10)
+    const client = await connect('b', true)
+    await advanceUntil(() => queuedOn('b') < 1900)
+    client.vanish()
+    await publish(10)
+    const resume = pauseTail('a', 'c', 0)
+    await connect('c', true)
+    await advanceUntil(() => queuedOn('b') + queuedOn('c') === 0)
+    resume()
+    await cluster.boot('down', stopped.disk, OPTIONS)
+    await finishOn('c')
+    assert.deepEqual(received().slice(1999), ['1999', ...range(2010, 2020)])
   })
 
   it('returns only once the backlog is short, if newer messages have overtaken it', async () => {
