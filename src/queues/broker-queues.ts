@@ -237,7 +237,7 @@ export class BrokerQueues implements QueueControl, Feature {
       this.#declareMissing()
       this.#resizer?.check()
       checkReclaims()
-      this.#usage.store()
+      this.#usage.check()
       if (!mqtt.sessions.isDraining) rebalance()
     })
     this.#declareMissing()

@@ -1,6 +1,7 @@
 /**
  * Records in a queue's declaration how clients use it, which decides what it does at its share of the disk (PROTOCOL 1.17). A queue that
  * has only been read as a stream is a log, and is trimmed. Once it has had a consumer, it never drops a message for lack of space.
+ * Neither does a dead-letter queue, which an operator may only inspect as a stream.
  */
 import type { QueueDeclaration } from '../../core/ports/queues.ts'
 import type { QueueRecords } from './queue-records.ts'
@@ -8,12 +9,12 @@ import type { QueueRecords } from './queue-records.ts'
 type Usage = NonNullable<QueueDeclaration['usage']>
 
 export class QueueUsage {
-  readonly #records: Pick<QueueRecords, 'get' | 'update'>
+  readonly #records: Pick<QueueRecords, 'all' | 'get' | 'update'>
   /** The usage that is still to be stored, by queue name. */
   readonly #pending = new Map<string, { readonly id: string; readonly usage: Usage }>()
   #isWriting = false
 
-  constructor(records: Pick<QueueRecords, 'get' | 'update'>) {
+  constructor(records: Pick<QueueRecords, 'all' | 'get' | 'update'>) {
     this.#records = records
   }
 
@@ -21,14 +22,26 @@ export class QueueUsage {
   note(name: string, usage: Usage): void {
     const declaration = this.#records.get(name)
     if (declaration === undefined || !isNews(declaration.usage, usage)) return
+    if (usage === 'streamed' && this.#deadLetterQueues().includes(name)) return
     const pending = this.#pending.get(name)
     if (pending?.id === declaration.id && !isNews(pending.usage, usage)) return
     this.#pending.set(name, { id: declaration.id, usage })
-    this.store()
+    this.#store()
   }
 
-  /** Writes the pending usage to the coordination store. Call periodically, to repeat failed writes. */
-  store(): void {
+  /** Call periodically. Repeats failed writes, and stops the trimming of a log that has become a dead-letter queue. */
+  check(): void {
+    for (const name of this.#deadLetterQueues())
+      if (this.#records.get(name)?.usage === 'streamed') this.note(name, 'consumed')
+    this.#store()
+  }
+
+  #deadLetterQueues(): string[] {
+    return [...this.#records.all()].flatMap(({ deadLetters }) => deadLetters ?? [])
+  }
+
+  /** Writes the pending usage to the coordination store. */
+  #store(): void {
     if (this.#isWriting || this.#pending.size === 0) return
     this.#isWriting = true
     void this.#storeAll()
