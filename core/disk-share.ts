@@ -38,7 +38,7 @@ export interface BacklogForecast {
   readonly backlog: Backlog
   /** The size relative to the share; 1 or more if the backlog is full. */
   readonly fillRatio: number
-  /** The time until the backlog is full at its recent growth; Infinity if it is not growing. */
+  /** The time until the backlog is full at its recent growth; Infinity if it is not growing, or has not been watched yet. */
   readonly leftMs: number
   /** How long the backlog has been large. */
   readonly watchedMs: number
@@ -65,6 +65,8 @@ const DECAY_PER_CHECK = 1 - CHECK_INTERVAL_MS / 60_000
 export class DiskShare {
   /** The free space of this member and of its replica hosts that backlogs may use. `SpareSpace` keeps it current. */
   spareBytes = Infinity
+  /** Limits the floors above that of a session, so that one queue or outbox cannot fill a small disk. `SpareSpace` keeps it current. */
+  floorBytesMax = Infinity
   /** True while `refuses` holds for any backlog. */
   isRefusing = false
   /** Backlogs call `watch` from this size on. */
@@ -82,7 +84,8 @@ export class DiskShare {
 
   /** Returns the size up to which a backlog with this floor may grow now. */
   bytesMax(floorBytes: number): number {
-    return Math.max(floorBytes, Math.floor(this.spareBytes * SPARE_SPACE_FRACTION))
+    const fittingBytes = Math.min(floorBytes, Math.max(this.floors.sessionBytes, this.floorBytesMax))
+    return Math.max(fittingBytes, Math.floor(this.spareBytes * SPARE_SPACE_FRACTION))
   }
 
   /** Call before a large backlog grows, and when one has been loaded. It is watched until it is small again. */

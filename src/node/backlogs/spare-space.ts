@@ -56,6 +56,7 @@ export class SpareSpace {
       host => self && isReplicatedTo(self, host.nodeId) && host.health === undefined,
     )
     diskShare.spareBytes = Math.min(spareDiskBytes, ...hosts.map(host => host.spareDiskBytes ?? Infinity))
+    diskShare.floorBytesMax = Math.floor((room.usableDiskBytes + largestBacklogBytes) / 2)
     if (self !== undefined && spareDiskBytes < Infinity) this.#announce(spareDiskBytes, largestBacklogBytes)
   }
 
