@@ -71,7 +71,7 @@ describe('PublishIngress', function () {
     broker.mqtt.setAccess({ credentials, rules: rulesOf(topic => topic !== 'secret') })
     broker.mqtt.publications.publish(brokerMessage('limited/old', 'x', 1, true))
     const { limits } = broker.mqtt.retained
-    limits.hasRoomFor = topic => !/^(limited|short)/.test(topic)
+    limits.isWithinLimits = topic => !topic.startsWith('limited/')
     limits.exceedsCapacity = topic => topic === 'short'
     const publish = broker.parts.router.publish.bind(broker.parts.router)
     broker.parts.router.publish = (publication, acceptance) => {
@@ -146,7 +146,7 @@ describe('PublishIngress', function () {
   const all = Object.keys(publishers) as Name[]
   const unanswered: Name[] = ['mqtt3', 'will', 'failedNodeWill']
   const queues: Name[] = ['republish', 'transfer']
-  const retrying: Name[] = ['link', 'embedded', 'bridge']
+  const unrefusable: Name[] = ['will', 'failedNodeWill', 'transfer']
 
   const checks: readonly (readonly [title: string, message: Partial<Message>, publishedBy: Name[]])[] = [
     ['a valid message', {}, all],
@@ -165,21 +165,9 @@ describe('PublishIngress', function () {
     ['an acknowledgement topic', { topic: '$queue/jobs/$ack' }, ['transfer']],
     ['the queue of a connector', { topic: '$queue/far/a' }, ['transfer']],
     ['an unknown queue', { topic: '$queue/none/a' }, unanswered],
-    [
-      'a new retained topic beyond the limit',
-      { topic: 'limited/new', retain: true },
-      all.filter(name => name !== 'admin'),
-    ],
-    [
-      'a retained update beyond the limit',
-      { topic: 'limited/old', retain: true },
-      [...unanswered, ...retrying, ...queues],
-    ],
-    [
-      'a retained message on a full node',
-      { topic: 'short', retain: true },
-      ['will', 'failedNodeWill', ...queues],
-    ],
+    ['a new retained topic beyond the limit', { topic: 'limited/new', retain: true }, unrefusable],
+    ['a retained update beyond the limit', { topic: 'limited/old', retain: true }, unrefusable],
+    ['a retained message on a full node', { topic: 'short', retain: true }, unrefusable],
   ]
 
   for (const [title, fields, expected] of checks)

@@ -154,7 +154,9 @@ describe('the ACL of an offline session', () => {
       await cluster.advance(100)
       await cluster.kill(a)
       a = await cluster.restart(a)
-      assert.deepEqual([queuedOn(a, 'x'), textsOf(await connect(a, 'y', 'reader'))], [0, TEXTS])
+      const reader = await connect(a, 'y', 'reader')
+      await cluster.advance(2000) // disk-only messages move once a member has demand (PROTOCOL 12.6)
+      assert.deepEqual([queuedOn(a, 'x'), textsOf(reader)], [0, TEXTS])
     })
 
   it("returns a long queue's messages to the group when the new owner's ACL denies them", async () => {
