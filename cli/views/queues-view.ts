@@ -63,8 +63,11 @@ export function renderQueue(queue: QueueView): string {
   const { ordered, ackTopics, partitions, deliveriesMax } = queue
   const deliveries =
     deliveriesMax === undefined ? '' : ` or ${counted(deliveriesMax, 'delivery', 'deliveries')}`
+  const atShare = queue.usage === 'streamed' ? 'is trimmed as a stream log' : 'refuses publishers'
   const size =
-    queue.sharesDisk === true ? `its share of the disk, now ${maxBytes} bytes` : `${maxBytes} bytes`
+    queue.sharesDisk === true
+      ? `${atShare} at its share of the disk, now ${maxBytes} bytes`
+      : `${maxBytes} bytes`
   const lines = [
     ['topics', [...filters.map(printableName), `$queue/${name}/#`].join(', ')],
     ['limit', `${size}${maxAgeMs === undefined ? '' : `, ${maxAgeMs} ms old`}`],

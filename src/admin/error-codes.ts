@@ -94,7 +94,7 @@ export const adminErrorCodes = {
   ],
   NO_ROOM: [
     507,
-    'There is no space for another retained message, or a node is low on disk space or memory.',
+    'There is no space for another retained message, a backlog is at its share of the disk, or a node is low on disk space or memory.',
     'Check `retained.messagesMax`, `retained.bytesMax` and free disk space.',
   ],
   PAGE_UNKNOWN: [404, 'The page of the listing no longer exists.', 'Start a new listing.'],

@@ -18,7 +18,10 @@ export const refusals = {
     'retained messages are disabled (mqtt.retainAvailable)',
   ),
   retainedFull: refusal(reason.quotaExceeded, 'the store of retained messages is full; retry later'),
-  noSpace: refusal(reason.quotaExceeded, 'a node is low on disk space or memory; retry later'),
+  noSpace: refusal(
+    reason.quotaExceeded,
+    'a backlog is at its share of the disk, or a node is low on disk space or memory; retry later',
+  ),
   queueFull: refusal(reason.quotaExceeded, 'the queue is full; retry later'),
   queueUnknown: refusal(reason.topicNameInvalid, 'the queue does not exist; create it first'),
   connectorQueue: refusal(reason.notAuthorized, 'the topic belongs to the queue of a connector'),

@@ -39,6 +39,7 @@ const HOLD_FILTER_LEVELS_MAX = 8
 /** The part of a session that backpressure needs. */
 export interface Subscriber {
   readonly clientId: ClientId
+  readonly backlogName: string
   readonly client: Pick<SessionClient, 'connection'> | undefined
   readonly queuedCount: number
   readonly subscriptions: Iterable<readonly [string, LocalSubscription]> & { readonly addedAtMs: number }
@@ -187,6 +188,13 @@ export class SlowSubscribers implements BackPressure {
       return
     }
     const { logger } = this.#components
+    if (!subscriber.isClient) {
+      logger.warn(
+        `${subscriber.backlogName} is full: dropping its oldest messages; unless it is a stream log, consume them, or raise or remove its maxBytes`,
+        { event: 'queue.trimming', queued },
+      )
+      return
+    }
     if (client === undefined) {
       logger.warn(
         'the session of an offline client is full: dropping messages until it catches up; reconnect the client, delete its session, free up disk space, or raise queues.sessionBytesMax if it is set',

@@ -96,6 +96,6 @@ function describe({ backlog, fillRatio, leftMs }: BacklogForecast): string {
     backlog.releasePublishers === undefined ? 'misses new messages' : 'pauses and refuses its publishers'
   if (fillRatio >= 1) return `${size}, its whole share of the disk, and ${effect}`
   const used = `${size}, ${Math.round(100 * fillRatio)} % of its share of the disk`
-  if (leftMs === Infinity) return `${used}, and is not growing`
+  if (leftMs === Infinity) return used
   return `${used}; it will be full in about ${duration(leftMs)}, and then ${effect}`
 }

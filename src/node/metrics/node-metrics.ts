@@ -116,7 +116,7 @@ export function nodeMetrics(broker: CoreParts, unlinkedCount: () => number): Met
       ],
       publishesNoSpace: [
         'mqtt_publishes_no_space',
-        'QoS 1 and 2 messages refused because this node or a peer was low on disk space or memory.',
+        'QoS 1 and 2 messages refused because a backlog was at its share of the disk, or this node or a peer was low on disk space or memory.',
       ],
       publishesDenied: [
         'mqtt_publishes_denied',

@@ -189,6 +189,22 @@ describe('backlogs that share the disk', function () {
       assert.deepEqual(await read('second', '$stream/q'), acknowledged().slice(-25))
     })
 
+    for (const isReadFirst of [false, true])
+      it(`is not trimmed if it ${isReadFirst ? 'becomes' : 'is'} a dead-letter queue, and is inspected as a stream`, async () => {
+        await startQueue()
+        if (isReadFirst) await read('inspector', '$stream/q')
+        void broker('node-0').features.queues.declare({
+          ...QUEUE,
+          name: 'jobs',
+          filters: [],
+          deadLetters: 'q',
+        })
+        await world.clock.advance(1000)
+        await read('inspector', '$stream/q')
+        await publish(60)
+        assert.deepEqual(await read('consumer', '$queue/q'), acknowledged())
+      })
+
     it('is not trimmed for a stream reader once it has had a consumer', async () => {
       await startQueue()
       await read('consumer', '$queue/q')
@@ -202,6 +218,9 @@ describe('backlogs that share the disk', function () {
       await startQueue({ maxBytes: 10_000 })
       await publish(10)
       assert.deepEqual(await read('consumer', '$queue/q'), [8, 9, 10])
+      const warnings = world.trace.lines.filter(line => line.includes(' warn: '))
+      assert.match(warnings.join(), /the queue q is full: dropping its oldest messages/)
+      assert.doesNotMatch(warnings.join(), /client\.too-slow/)
     })
   })
 
