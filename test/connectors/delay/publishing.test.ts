@@ -310,7 +310,7 @@ describe('A message to $delayed/N/TOPIC', function () {
         await delay.pass(0.1)
       }
       await delay.pass(3)
-      assert.deepEqual([client.codes.slice(1), client.topics], [[0, 0x97, 0x97], ['replica']])
+      assert.deepEqual([client.codes.slice(1), client.topics], [[0, 0x97, 0x97], ['copy']])
     })
 
     it("stays in its tenant, which cannot take all the room, and does not reach a deleted tenant's successor", async () => {
