@@ -293,8 +293,7 @@ export class SharedGroups {
       // QoS 0 messages are not stored for offline members.
       if (total === 0 && publication.qos > 0)
         total = this.#gather(group, publication, except, eligibility.keeping)
-      // A backlog waits in an outbox rather than go to a member that may lose it.
-      if (total === 0 && publication.isBacklog === true)
+      if (total === 0 && this.#prefersOutbox(group, publication))
         total = this.#gatherUnless(this.#components.isResponsive, group.remote, except)
       if (total === 0 && publication.qos > 0)
         total = this.#gather(group, publication, except, eligibility.suitable)
@@ -304,6 +303,14 @@ export class SharedGroups {
       this.#gather(group, publication, except, eligibility.any) ||
       this.#gatherUnless(this.#components.isLive, group.remote, except)
     )
+  }
+
+  /**
+   * True if the message should wait for an unresponsive node rather than go to a full member, which may lose it. A full member that is
+   * working pauses the publisher of a new message instead.
+   */
+  #prefersOutbox(group: MatchedGroup, { isBacklog, qos }: Publication): boolean {
+    return isBacklog === true || (qos > 0 && this.#gatherConnected(group) === 0)
   }
 
   /** Gathers nodes that may have ready members. If only one node has connected members, messages queue there to preserve their order. */

@@ -5,6 +5,7 @@ import { limits } from '../../core/limits.ts'
 import type { LocalSubscription, RemoteGroup, SharedGroup } from '../../core/ports/routing.ts'
 import type { QoS } from '../../core/qos.ts'
 import { FIRST_WILL_NUMBER } from '../../core/publication.ts'
+import { eligibility } from '../../core/shared-members.ts'
 import { frameKind } from '../../routing/wire/forward-codec.ts'
 import { everyGroup } from '../../routing/index/every-group.ts'
 import { SharedGroups } from '../../routing/index/shared-groups.ts'
@@ -67,6 +68,22 @@ describe('SharedGroups', () => {
     }
     return found
   }
+
+  it('prefers the outbox for an unreachable node to an offline member that would drop the message', () => {
+    const member = { qos: 1 } as LocalSubscription
+    const full: SharedGroup = {
+      ...localGroup(1),
+      connected: 0,
+      isStalled: true,
+      peek: (_ticket, among = eligibility.any) => (among >= eligibility.suitable ? member : undefined),
+    }
+    const remote = remoteGroup({}, { c: 1 })
+    gone.add('c')
+    const groups = shared('round-robin')
+    assert.equal(groups.choose({ local: full, remote }, publication('x', 1)), 'c')
+    const busy = { ...full, connected: 1, isStalled: false }
+    assert.equal(groups.choose({ local: busy, remote }, publication('x', 1)), 'b')
+  })
 
   it('weights nodes by member count: exactly with round-robin, approximately with random', () => {
     assert.deepEqual(counts(shared('round-robin'), 400), { a: 200, b: 100, c: 100 })
