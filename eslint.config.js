@@ -17,6 +17,10 @@ const ambientMembers = [
   { object: 'globalThis', property: 'performance', message: 'Use Clock.now.' },
   { object: 'globalThis', property: 'process', message: 'The process belongs to the CLI.' },
 ]
+const literalSpread = {
+  selector: 'ObjectExpression > SpreadElement > ObjectExpression',
+  message: 'List the properties directly, and let the formatter wrap them.',
+}
 const ownersOfAmbient = [
   'cli/**',
   'src/{system,config,observability,admin,mesh,storage,listeners,workers}/**',
@@ -40,6 +44,7 @@ export default tseslint.config(
       eqeqeq: 'error',
       'no-var': 'error',
       'prefer-const': 'error',
+      'no-restricted-syntax': ['error', literalSpread],
       'no-restricted-globals': ['error', ...ambient],
       'no-restricted-properties': ['error', ...ambientMembers],
       '@typescript-eslint/consistent-type-imports': 'error',
@@ -93,6 +98,7 @@ export default tseslint.config(
     rules: {
       'no-restricted-syntax': [
         'error',
+        literalSpread,
         ...['object.name', 'object.property.name'].map(receiver => ({
           selector: `MemberExpression[${receiver}=/^(router|retained)$/][property.name=/^(publish|repeat)$/]`,
           message: 'Publish through PublishIngress, which applies the checks of every source.',

@@ -57,7 +57,11 @@ export async function runScenario(
   compare(scenario, results)
   const { id, title, description, metrics, budgets = [] } = scenario
   return {
-    ...{ id, title, description, metrics: [...metrics], results },
+    id,
+    title,
+    description,
+    metrics: [...metrics],
+    results,
     budgets: budgets.map(budget => judgeBudget(scenario, budget, results)),
   }
 }
@@ -140,7 +144,9 @@ function toResult(scenario: Scenario, { entrant, label, skipped, runs }: Contest
   const reason = skipped ?? fault
   const median = medians(runs.filter(run => run.fault === undefined).map(run => run.metrics))
   return {
-    ...{ label, runs, median },
+    label,
+    runs,
+    median,
     broker: entrant.peer.name,
     role: entrant.role,
     status: skipped !== undefined ? 'skipped' : fault !== undefined ? 'failed' : 'ok',

@@ -12,9 +12,13 @@ const OUTBOUND_BYTES_MAX = 16 * 1024 * 1024
  * scored, since further penalties could only partition the cluster.
  */
 const ONLY_INVALID_COUNTS = createTopicScoreParams({
-  ...{ topicWeight: 1, invalidMessageDeliveriesWeight: -1, invalidMessageDeliveriesDecay: 0.3 },
-  ...{ timeInMeshWeight: 0, firstMessageDeliveriesWeight: 0 },
-  ...{ meshMessageDeliveriesWeight: 0, meshFailurePenaltyWeight: 0 },
+  topicWeight: 1,
+  invalidMessageDeliveriesWeight: -1,
+  invalidMessageDeliveriesDecay: 0.3,
+  timeInMeshWeight: 0,
+  firstMessageDeliveriesWeight: 0,
+  meshMessageDeliveriesWeight: 0,
+  meshFailurePenaltyWeight: 0,
 })
 
 export function gossipTopic(cluster: string): string {
@@ -41,7 +45,8 @@ export function gossipsubService(
     mcacheGossip: 1,
     // No penalties for behaviour or a shared IP address: peers are members admitted by id, and many may run on one machine.
     scoreParams: {
-      ...{ IPColocationFactorWeight: 0, behaviourPenaltyWeight: 0 },
+      IPColocationFactorWeight: 0,
+      behaviourPenaltyWeight: 0,
       decayInterval: gossipsubTuning.heartbeatInterval,
       topics: { [gossipTopic(cluster)]: ONLY_INVALID_COUNTS },
     },

@@ -6,8 +6,13 @@
  */
 export const gossipsubTuning = {
   floodPublish: true,
-  ...{ D: 2, Dlo: 1, Dhi: 3, Dout: 0, Dscore: 1 },
-  ...{ Dlazy: 0, gossipFactor: 0 },
+  D: 2,
+  Dlo: 1,
+  Dhi: 3,
+  Dout: 0,
+  Dscore: 1,
+  Dlazy: 0,
+  gossipFactor: 0,
   /** Interval of mesh maintenance, in ms. Flooding does not need it, but peer scores are cached for this long. */
   heartbeatInterval: 3000,
 }

@@ -11,8 +11,13 @@ export function codecFigures(calls: number): Record<string, number> {
   const payload = Buffer.alloc(256, 'x')
   const packet = generate({ cmd: 'publish', topic, payload, qos: 0, dup: false, retain: false })
   const publication: Publication = {
-    ...{ topic, payload, qos: 0, retain: false, publisher: '' },
-    ...{ properties: undefined, expiresAtMs: undefined },
+    topic,
+    payload,
+    qos: 0,
+    retain: false,
+    publisher: '',
+    properties: undefined,
+    expiresAtMs: undefined,
   }
   const decoder = new PublishDecoder(128)
   const encoder = new PublishEncoder()

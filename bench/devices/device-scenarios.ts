@@ -28,7 +28,11 @@ function deviceScenario(
   factor?: number,
 ): Scenario {
   const build = (mload?: string): Scenario => ({
-    ...{ id: `devices-${id}`, title, group: 'devices', against: 'brokers', tuneFor: 'latency' },
+    id: `devices-${id}`,
+    title,
+    group: 'devices',
+    against: 'brokers',
+    tuneFor: 'latency',
     description: `${what}; ${spec.ratePerSecond} per second, then saturation`,
     metrics: deviceMetrics,
     budgets: factor === undefined ? [] : [{ kind: 'times', peer: 'mosquitto', factor }],
@@ -83,8 +87,13 @@ function overTls({ flags: _flags, ...scenario }: Scenario): Scenario {
   const { id, title, needs } = scenario
   return {
     ...scenario,
-    ...{ id: `${id}-tls`, title: `${title}, TLS`, description: `as ${id}, over TLS`, group: 'devices-tls' },
-    ...{ needs: { ...needs, tls: true }, against: 'brokers', budgets: [] },
+    id: `${id}-tls`,
+    title: `${title}, TLS`,
+    description: `as ${id}, over TLS`,
+    group: 'devices-tls',
+    needs: { ...needs, tls: true },
+    against: 'brokers',
+    budgets: [],
   }
 }
 

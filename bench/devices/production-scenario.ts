@@ -7,8 +7,12 @@ import type { Scenario } from '../scenarios/scenario.ts'
 import { untilInSync, startCluster } from '../mesh/linked-nodes.ts'
 
 const spec: DeviceSpec = {
-  ...{ shape: 'pairs', devices: 1000, qos: 1, topicsPerDevice: 100 },
-  ...{ ratePerSecond: 500, reconnectsPerSecond: 5 },
+  shape: 'pairs',
+  devices: 1000,
+  qos: 1,
+  topicsPerDevice: 100,
+  ratePerSecond: 500,
+  reconnectsPerSecond: 5,
 }
 const users = 100
 /** Password hash iterations: few, to keep the setup short. `login-storm` measures password checks. */

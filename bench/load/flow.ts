@@ -98,7 +98,10 @@ export class Flow {
     const subscribed = await connectMany(
       subscribers,
       index => ({
-        ...{ ...common, port, clientId: clientIdOf(this.#target, 'sub', index), cleanSession },
+        ...common,
+        port,
+        clientId: clientIdOf(this.#target, 'sub', index),
+        cleanSession,
         user: userOf(this.#target, index),
       }),
       async (connection, index) => connection.subscribe(filterOf(this.#spec, index), qos),
@@ -117,7 +120,12 @@ export class Flow {
       const capacity = Math.max(1, Math.min(window, Math.floor(batchBytes / payloadBytes)))
       const batch = new PublishBatch({ ...options, publisher: index, capacity })
       return new Publisher({
-        ...{ index, qos, connection, batch, window, wake: this.#wake },
+        index,
+        qos,
+        connection,
+        batch,
+        window,
+        wake: this.#wake,
         ledger: this.#ledger,
         copies: deliveriesPerPublish(this.#spec),
       })

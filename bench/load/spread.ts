@@ -112,7 +112,9 @@ export class Spread {
   async #connect(role: 'sub' | 'pub'): Promise<LoadConnection[]> {
     const { ports } = this.#target
     return await connectMany(ports.length, index => ({
-      ...{ port: ports[index] ?? 0, version: 5, payloadBytes },
+      port: ports[index] ?? 0,
+      version: 5,
+      payloadBytes,
       clientId: `${this.#spec.prefix}-${role}-${index}`,
       cleanSession: true,
       onFault: fault => {

@@ -95,7 +95,9 @@ export class Takeover {
     const { ports, version } = this.#target
     const { payloadBytes } = this.#spec
     return {
-      ...{ port: ports[broker], version, payloadBytes },
+      port: ports[broker],
+      version,
+      payloadBytes,
       clientId: `bench-moving-${session}`,
       cleanSession: false,
       onFault: () => {},

@@ -57,8 +57,12 @@ export async function runWork(spec: WorkSpec, target: LoadTarget, timing: LoadTi
   const all = publishing.map((connection, index) => {
     const capacity = Math.max(1, window >> 2)
     const batch = new PublishBatch({
-      ...{ version: target.version, topic, qos: 1, payloadBytes },
-      ...{ publisher: index, capacity },
+      version: target.version,
+      topic,
+      qos: 1,
+      payloadBytes,
+      publisher: index,
+      capacity,
     })
     return new Publisher({ index, qos: 1, connection, batch, window, wake, ledger, copies: 0 })
   })
@@ -81,7 +85,10 @@ export async function runWork(spec: WorkSpec, target: LoadTarget, timing: LoadTi
     index => ({ ...common, clientId: `bench-sub-${index}` }),
     async (connection, index) => {
       new Subscriber({
-        ...{ index, connection, ledger, latency: new LatencyRecorder() },
+        index,
+        connection,
+        ledger,
+        latency: new LatencyRecorder(),
         wake: () => {
           lastAt = performance.now()
         },

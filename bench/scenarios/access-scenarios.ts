@@ -72,7 +72,11 @@ async function compareWithDefaultNode(
 /** Builds a scenario that compares the same flow through a node without and with an ACL. */
 function aclFlow(id: string, title: string, what: string, spec: FlowSpec): Scenario {
   return {
-    ...{ id, title, group: 'access', against: 'own', contestant: 'with rules' },
+    id,
+    title,
+    group: 'access',
+    against: 'own',
+    contestant: 'with rules',
     description:
       `${what}; 256 B; closed loop; with ${users} users and ${users * rulesPerUser} ACL rules, against a node ` +
       `without; medians of ${rounds} processes each, interleaved, per second of the node's CPU time`,
@@ -175,7 +179,10 @@ export const accessScenarios: readonly Scenario[] = [
   aclFlow('rules-one-to-one', 'ACL, one to one', '10 publishers, each to a subscriber of its own', pairs),
   aclFlow('rules-fan-out', 'ACL, fan-out 1 → 1000', '1 publisher to 1000 subscribers', {
     ...pairs,
-    ...{ shape: 'fan-out', publishers: 1, subscribers: 1000, window: 128 },
+    shape: 'fan-out',
+    publishers: 1,
+    subscribers: 1000,
+    window: 128,
   }),
   cachedAuthorization,
   loginStorm,

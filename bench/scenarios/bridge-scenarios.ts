@@ -15,7 +15,10 @@ const LINK_WINDOW = 1024
 const LINK_LIMIT = (LINK_WINDOW * 1000) / ROUND_TRIP_MS
 
 const bridgeScenario = (id: string, remoteName: string, remote: StartRemote): Scenario => ({
-  ...{ id, title: `An outbound bridge to ${remoteName} at QoS 1`, group: 'bridges', against: 'own' },
+  id,
+  title: `An outbound bridge to ${remoteName} at QoS 1`,
+  group: 'bridges',
+  against: 'own',
   description:
     `${spec.publishers} publishers on the bridging broker, each to a subscriber on a remote ${remoteName}; ` +
     `${spec.payloadBytes} B, MQTT 5 on the bridge. Grapevine writes its backlog to disk, Mosquitto does not`,
@@ -62,12 +65,10 @@ const bridgeScenario = (id: string, remoteName: string, remote: StartRemote): Sc
 })
 
 const linkScenario: Scenario = {
-  ...{
-    id: 'link',
-    title: `One link partition, ${ROUND_TRIP_MS} ms round trip`,
-    group: 'bridges',
-    against: 'own',
-  },
+  id: 'link',
+  title: `One link partition, ${ROUND_TRIP_MS} ms round trip`,
+  group: 'bridges',
+  against: 'own',
   description:
     `${spec.publishers} publishers in one cluster, each to a subscriber in another; QoS 1, ${spec.payloadBytes} B. ` +
     `A window of ${LINK_WINDOW} messages limits the link to ${LINK_LIMIT} messages per second`,

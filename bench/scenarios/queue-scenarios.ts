@@ -28,12 +28,10 @@ export function lossFault(lost: number): string | undefined {
 
 function queueScenario(sync: StorageSync, atLeast: number): Scenario {
   return {
-    ...{
-      id: `queue-${sync}`,
-      title: `A durable queue, storage.sync ${sync}`,
-      group: 'queues',
-      against: 'own',
-    },
+    id: `queue-${sync}`,
+    title: `A durable queue, storage.sync ${sync}`,
+    group: 'queues',
+    against: 'own',
     description: `${workSpec.publishers} publishers fill one queue at QoS 1, then ${workSpec.consumers} consumers empty it; ${workSpec.payloadBytes} B`,
     contestant: 'grapevine',
     metrics: [
@@ -66,7 +64,10 @@ const passes = 3
 
 /** Compares a partitioned queue's CPU cost with a single node's. The workers of one machine serve as the nodes. */
 const partitionsScenario: Scenario = {
-  ...{ id: 'queue-partitions', title: `A durable queue on ${nodes} nodes`, group: 'queues', against: 'own' },
+  id: 'queue-partitions',
+  title: `A durable queue on ${nodes} nodes`,
+  group: 'queues',
+  against: 'own',
   description:
     `${spread.publishers} publishers fill a queue with ${nodes} partitions at QoS 1, then ${spread.consumers} ` +
     'consumers drain it, all on arbitrary nodes; against one node and one partition; each filled and drained ' +

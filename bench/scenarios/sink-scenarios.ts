@@ -26,13 +26,11 @@ function sinkScenario(
   missing?: () => string | undefined,
 ): Scenario {
   return {
-    ...{
-      id: `sink-${type}`,
-      title: `A sink of type ${type}`,
-      group: 'sinks',
-      against: 'own',
-      contestant: 'grapevine',
-    },
+    id: `sink-${type}`,
+    title: `A sink of type ${type}`,
+    group: 'sinks',
+    against: 'own',
+    contestant: 'grapevine',
     description:
       `${workSpec.publishers} publishers build a backlog at QoS 1, which one partition then sends; against ` +
       `${workSpec.consumers} MQTT consumers that empty a queue; ${workSpec.payloadBytes} B`,
@@ -62,13 +60,11 @@ function sinkScenario(
 }
 
 const backlogScenario: Scenario = {
-  ...{
-    id: 'sink-backlog',
-    title: 'Memory with a 1 GB backlog',
-    group: 'sinks',
-    against: 'own',
-    contestant: 'grapevine',
-  },
+  id: 'sink-backlog',
+  title: 'Memory with a 1 GB backlog',
+  group: 'sinks',
+  against: 'own',
+  contestant: 'grapevine',
   description: `an HTTP sink whose destination is down collects 1 GB in messages of ${BACKLOG_PAYLOAD_BYTES} B, then sends them`,
   metrics: [
     { key: 'growthMib', title: 'growth', unit: 'MiB', better: 'lower' },

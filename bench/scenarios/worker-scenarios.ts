@@ -20,7 +20,11 @@ interface WorkersFlow {
 function workersFlow({ id, title, spec, isLocal, atMost }: WorkersFlow): Scenario {
   const where = isLocal ? 'on the same worker' : 'on arbitrary workers'
   return {
-    ...{ id, title, group: 'workers', against: 'own', contestant: `${workers} workers` },
+    id,
+    title,
+    group: 'workers',
+    against: 'own',
+    contestant: `${workers} workers`,
     description:
       `10 publishers, each to a subscriber of its own, ${where}; QoS ${spec.qos}, 256 B, closed loop; a node with ` +
       `${workers} workers against one with a single process; medians of ${rounds} nodes each, interleaved, by CPU ` +
@@ -64,7 +68,10 @@ export const workerScenarios: readonly Scenario[] = [
     atMost: 140,
   }),
   workersFlow({
-    ...{ id: 'workers-mixed-qos1', title: 'Workers, half the pairs across workers, QoS 1' },
-    ...{ spec: acknowledged, isLocal: false, atMost: 140 },
+    id: 'workers-mixed-qos1',
+    title: 'Workers, half the pairs across workers, QoS 1',
+    spec: acknowledged,
+    isLocal: false,
+    atMost: 140,
   }),
 ]

@@ -88,7 +88,11 @@ export function planRegions(
     const others = regions.filter(region => region.name !== name)
     const links = others.map(other =>
       connectorSchema.parse({
-        ...{ name: other.name, type: 'link', filters: ['#'], username: name, acceptUser: other.name },
+        name: other.name,
+        type: 'link',
+        filters: ['#'],
+        username: name,
+        acceptUser: other.name,
         urls: other.members.map(({ mqtt }) => `mqtt://${dialAddress(mqtt.host)}:${mqtt.port}`),
       }),
     )

@@ -74,7 +74,11 @@ export class LeaseThread implements LeaseStandby {
       const functions = [etcdConnect, etcdCall, sharedNow].map(String).join(', ')
       const source = `(${String(renewWhenDue)})(require('node:worker_threads').workerData, ${functions})`
       const worker = new Worker(source, {
-        ...{ eval: true, execArgv: [], env: {}, workerData, transferList: [workerData] },
+        eval: true,
+        execArgv: [],
+        env: {},
+        workerData,
+        transferList: [workerData],
         resourceLimits: { maxYoungGenerationSizeMb: 1 },
       })
       worker.on('error', error => this.#fail(error)).unref()

@@ -81,8 +81,17 @@ export class LeaderDepartures {
     if (!(await deaths.isFenced(term, node))) return false
     const last = isRetired ? incarnation + 1 : incarnation
     const value = encodeIncarnation({
-      ...{ nonce: newNonce(random), dataDirId, lockId, sameDirSince, protocolLevel, rejoinSequence },
-      ...{ incarnation: last, overUpTo: last, endedAtMs: clock.wallNow(), isRetired, isForgotten: isRetired },
+      nonce: newNonce(random),
+      dataDirId,
+      lockId,
+      sameDirSince,
+      protocolLevel,
+      rejoinSequence,
+      incarnation: last,
+      overUpTo: last,
+      endedAtMs: clock.wallNow(),
+      isRetired,
+      isForgotten: isRetired,
     })
     if (death !== undefined) compare.push(isAtRevision(death.key, death.modRevision))
     const put: CoordinationOperation = { type: 'put', key: keys.incarnation(nodeId), value }

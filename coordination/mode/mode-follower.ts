@@ -147,7 +147,12 @@ export class ModeFollower {
       mode,
       epoch,
       current: {
-        ...{ from, to, phase, startedAtMs, phaseAtMs, requestedBy },
+        from,
+        to,
+        phase,
+        startedAtMs,
+        phaseAtMs,
+        requestedBy,
         done: done.map(({ nodeId }) => nodeId),
         members: incarnations.map(({ nodeId }) => nodeId),
       },

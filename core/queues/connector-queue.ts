@@ -26,7 +26,13 @@ export function connectorQueue(connector: ConnectorDefinition): QueueOptions {
   const { name, partitions, maxBytes, maxAgeMs, deadLetters } = connector
   const filters = isDelay(connector) ? [envelopeFilter(name)] : connector.filters
   return {
-    ...{ name, filters, partitions, maxBytes, maxAgeMs, deadLetters, connector },
+    name,
+    filters,
+    partitions,
+    maxBytes,
+    maxAgeMs,
+    deadLetters,
+    connector,
     // An ordered queue assigns each key (`partition-key`, or else the topic) to one partition, and delivers only committed messages.
     ordered: true,
     inflightMax: INFLIGHT_MAX,

@@ -48,7 +48,9 @@ export class AgingCluster {
     const workers = (): readonly NodeId[] => this.workersFor(profile.clientId).map(({ nodeId }) => nodeId)
     return new SimClient(
       {
-        ...{ clock, trace, history },
+        clock,
+        trace,
+        history,
         get nodeIds() {
           return workers()
         },

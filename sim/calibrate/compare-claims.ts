@@ -63,7 +63,9 @@ export async function compareClaims(lab: Lab, constants: Constants): Promise<Com
     const model = await modelClaims(claimCase, costs)
     for (const [figure, tolerance] of claimCase.compared) {
       comparisons.push({
-        ...{ subject: 'etcd', what: nameOf(claimCase, figure), tolerance },
+        subject: 'etcd',
+        what: nameOf(claimCase, figure),
+        tolerance,
         unit: figure === 'perSecond' ? '/s' : 'ms',
         model: model[figure],
         real: median(rounds.map(results => results[index]?.[figure] ?? Number.NaN)),

@@ -26,7 +26,9 @@ export async function compareForwards(lab: Lab, { values }: Constants): Promise<
   })
   return [
     {
-      ...{ subject: 'forwarding', unit: '/s', tolerance: COST },
+      subject: 'forwarding',
+      unit: '/s',
+      tolerance: COST,
       what: '4 publishers to 4 subscribers at another node, windows full: forwards per core of the ingress',
       model: 1e6 / (values['node.cpuUsPerPublish'].value + values['node.cpuUsPerForwardOut'].value),
       real: median(rounds.flat().map(result => result.publishedPerSecond / result.brokerCores)),

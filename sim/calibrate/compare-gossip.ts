@@ -93,12 +93,10 @@ export async function readChanges(lab: Lab, constants: Constants, real: RealGoss
   lab.progress('gossip: simulated nodes without the per-change cost')
   const fitted = cases[FITTED] as GossipCase
   const [model] = await sweep([pointOf(fitted)], {
-    ...{
-      costs: { ...costsOf(constants), gossipChangeMs: 0 },
-      threads: 2,
-      onProgress: () => {},
-      signal: lab.signal,
-    },
+    costs: { ...costsOf(constants), gossipChangeMs: 0 },
+    threads: 2,
+    onProgress: () => {},
+    signal: lab.signal,
   })
   const { cores } = figuresOf(model)
   const { nodes, changesPerSecond } = fitted
@@ -116,7 +114,10 @@ export async function readChanges(lab: Lab, constants: Constants, real: RealGoss
 export async function compareGossip(lab: Lab, constants: Constants, real: RealGossip): Promise<Comparison[]> {
   lab.progress('gossip: simulated nodes')
   const models = await sweep(cases.map(pointOf), {
-    ...{ costs: costsOf(constants), threads: 2, onProgress: () => {}, signal: lab.signal },
+    costs: costsOf(constants),
+    threads: 2,
+    onProgress: () => {},
+    signal: lab.signal,
   })
   const comparisons: Comparison[] = []
   for (const [index, { nodes, changesPerSecond, compared }] of cases.entries()) {
@@ -187,8 +188,14 @@ function figuresOf(result: PointResult | undefined): GossipFigures {
 /** Returns simulation settings that match the real run: all nodes on one core, evenly spaced changes and no initial filters. */
 function pointOf({ nodes, changesPerSecond }: GossipCase): PointSettings {
   const scenario = parseScenario({
-    ...{ seed: 1, seconds: 60, nodes, nodesPerCore: nodes, changesPerSecond },
-    ...{ profile: 'this-machine', arrivals: 'even', filtersPerNode: 0 },
+    seed: 1,
+    seconds: 60,
+    nodes,
+    nodesPerCore: nodes,
+    changesPerSecond,
+    profile: 'this-machine',
+    arrivals: 'even',
+    filtersPerNode: 0,
   })
   const [point] = 'seed' in scenario ? pointsOf(scenario) : []
   if (point === undefined) throw new Error(`invalid scenario: ${JSON.stringify(scenario)}`)

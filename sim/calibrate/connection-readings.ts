@@ -49,7 +49,9 @@ function bytesPerClient(lab: Lab, tlsEngine: 'native' | 'node', hasWill: boolean
     const connect = (group: string, count: number) => {
       const optionsOf = (index: number) => ({
         ...clientsOf(node, { cleanSession: true })(group)(index),
-        ...({ port: node.tlsPort ?? 0, certFile: certificate.certFile, keyExchange: 'X25519' } as const),
+        port: node.tlsPort ?? 0,
+        certFile: certificate.certFile,
+        keyExchange: 'X25519' as const,
         will: hasWill ? { topic: deviceTopic(index, 'state'), payload: WILL_PAYLOAD } : undefined,
       })
       return connectMany(sized(lab, count), optionsOf, subscribeOnce(group))

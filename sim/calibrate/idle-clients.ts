@@ -104,7 +104,9 @@ export function readIdleClients(runs: IdleClients): Reading[] {
 export function compareMemory(constants: Constants, runs: IdleClients): Comparison[] {
   return [
     {
-      ...{ subject: 'memory', unit: 'MiB', tolerance: MEMORY },
+      subject: 'memory',
+      unit: 'MiB',
+      tolerance: MEMORY,
       what: `${CLIENTS[1]} connected clients with one subscription: growth of the process`,
       model: (CLIENTS[1] * constants.values['node.bytesPerIdleClient'].value) / 2 ** 20,
       real: median(runs.map(({ grown }) => grown[1])) / 2 ** 20,

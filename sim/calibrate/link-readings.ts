@@ -155,7 +155,10 @@ async function starRun(lab: Lab, kind: 'gossip' | 'frames', round: number): Prom
 async function megabytesPerSecond(lab: Lab): Promise<number> {
   return await withStar(lab, 1, async star => {
     const large = await loadOf(star, {
-      ...{ kind: 'frames', to: [...star.neighbourIds], bytes: LARGE_FRAME_BYTES, perSecond: null },
+      kind: 'frames',
+      to: [...star.neighbourIds],
+      bytes: LARGE_FRAME_BYTES,
+      perSecond: null,
       forMs: lab.windowMs,
     })
     return large.receivedBytesPerSecond / 1e6

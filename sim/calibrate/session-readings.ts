@@ -103,8 +103,12 @@ async function fillQueues(lab: Lab, node: StartedNode): Promise<LoadConnection[]
   const acknowledged = new AcknowledgementCounter(publisher)
   for (let queue = 0; queue < queues; queue++) {
     const batch = new PublishBatch({
-      ...{ version: 4, topic: filterOf(crowd, queue), qos: 1, payloadBytes: QUEUED_BYTES },
-      ...{ publisher: queue, capacity: WINDOW },
+      version: 4,
+      topic: filterOf(crowd, queue),
+      qos: 1,
+      payloadBytes: QUEUED_BYTES,
+      publisher: queue,
+      capacity: WINDOW,
     })
     for (let sequence = 0; sequence < QUEUED_EACH; sequence += WINDOW) {
       const packets = batch.fill(WINDOW, sequence, 0, 0)
@@ -139,7 +143,11 @@ async function subscribeMore(connections: readonly LoadConnection[]): Promise<vo
 export function clientsOf({ port }: StartedNode, { cleanSession }: { cleanSession: boolean }) {
   return (crowd: string) =>
     (index: number): LoadConnectionOptions => ({
-      ...{ port, version: 4, cleanSession, payloadBytes: QUEUED_BYTES, onFault: () => {} },
+      port,
+      version: 4,
+      cleanSession,
+      payloadBytes: QUEUED_BYTES,
+      onFault: () => {},
       clientId: `calibrate-${crowd}-${index}`,
     })
 }

@@ -92,16 +92,32 @@ async function claimRates(lab: Lab & Scope, running: RunningBroker) {
   const timing = { warmupMs: lab.windowMs / 2, measureMs: lab.windowMs }
   // Warm up: the first claims hit a new database file and cold code.
   await claimant.call('run', {
-    ...{ prefix: 'warm-up', ...timing, kind: 'storm', how: 'single', inflight: SINGLE_CLAIMS },
+    prefix: 'warm-up',
+    ...timing,
+    kind: 'storm',
+    how: 'single',
+    inflight: SINGLE_CLAIMS,
   })
   const low = await claimant.call('run', {
-    ...{ prefix: 'low', ...timing, kind: 'paced', how: 'single', perSecond: LOW_RATE },
+    prefix: 'low',
+    ...timing,
+    kind: 'paced',
+    how: 'single',
+    perSecond: LOW_RATE,
   })
   const single = await claimant.call('run', {
-    ...{ prefix: 'single', ...timing, kind: 'storm', how: 'single', inflight: SINGLE_CLAIMS },
+    prefix: 'single',
+    ...timing,
+    kind: 'storm',
+    how: 'single',
+    inflight: SINGLE_CLAIMS,
   })
   const batched = await claimant.call('run', {
-    ...{ prefix: 'batched', ...timing, kind: 'storm', how: 'batched', inflight: STORM_CLAIMS },
+    prefix: 'batched',
+    ...timing,
+    kind: 'storm',
+    how: 'batched',
+    inflight: STORM_CLAIMS,
   })
   return { p50: low.p50, p99: low.p99, single: single.perSecond, batched: batched.perSecond }
 }
@@ -137,8 +153,12 @@ async function bytesPerRecord(lab: Lab & Scope, running: RunningBroker) {
   await displaceLog(running)
   const empty = await sample()
   await claimant.call('run', {
-    ...{ kind: 'storm', how: 'batched', inflight: STORM_CLAIMS, prefix: 'fill' },
-    ...{ warmupMs: 0, measureMs: FILL_WINDOWS * lab.windowMs },
+    kind: 'storm',
+    how: 'batched',
+    inflight: STORM_CLAIMS,
+    prefix: 'fill',
+    warmupMs: 0,
+    measureMs: FILL_WINDOWS * lab.windowMs,
   })
   const logged = await sample()
   await displaceLog(running)

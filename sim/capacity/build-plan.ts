@@ -29,21 +29,34 @@ export function buildPlan(plan: CapacityPlan, constants: Constants): BuildPlan {
   const expected = expectedStructures(workload)
   const lookups = probesPerMessage(workload)
   const remote: BuildTask = {
-    ...{ kind: 'remote', seed, lookups, nodes, exactFilters, wildcardFilters, sharedGroups },
-    ...{
-      wildcardSubscriptions: wildcard,
-      sharedSubscriptions: shared,
-      deviceWildcards: device,
-      deviceShapes,
-    },
+    kind: 'remote',
+    seed,
+    lookups,
+    nodes,
+    exactFilters,
+    wildcardFilters,
+    sharedGroups,
+    wildcardSubscriptions: wildcard,
+    sharedSubscriptions: shared,
+    deviceWildcards: device,
+    deviceShapes,
   }
   const { distinctShare, deviceWildcards, wildcardShare, sharedShare } = workload
   // Build only a sample of the clients if requested, or if their exact filters would exceed 99 % of a Map's maximum size.
   const sample = Math.min(run.localSample, (0.99 * MAP_ENTRIES_MAX) / Math.max(1, exactFilters))
   const sampled = Math.max(1, Math.round(clients * sample))
   const local: BuildTask = {
-    ...{ kind: 'local', seed, lookups, clients: sampled, subscriptionsPerClient, distinctShare },
-    ...{ deviceWildcards, wildcardShare, sharedShare, wildcardFilters, sharedGroups },
+    kind: 'local',
+    seed,
+    lookups,
+    clients: sampled,
+    subscriptionsPerClient,
+    distinctShare,
+    deviceWildcards,
+    wildcardShare,
+    sharedShare,
+    wildcardFilters,
+    sharedGroups,
   }
   const filters = plan.sizes.map((size): BuildTask => {
     const { hashedFilters: theirs } = nodeSubscriptions({ ...workload, clients: size })

@@ -152,7 +152,12 @@ function builtStructures({ workload }: CapacityPlan, remote: RemoteResult): Stru
   const { exactFilters, bits, tableBytes, patterns, patternsOfNodes, wasted, strays } = remote
   return {
     ...expectedStructures(workload),
-    ...{ basis: 'built', exactFiltersPerNode: exactFilters, bits, tableBytes, patterns, patternsOfNodes },
+    basis: 'built',
+    exactFiltersPerNode: exactFilters,
+    bits,
+    tableBytes,
+    patterns,
+    patternsOfNodes,
     wastedPerMessage: wasted / strays,
   }
 }

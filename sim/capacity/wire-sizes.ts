@@ -49,8 +49,14 @@ export const wireBytes = {
   delta: deltaBytes(),
   applied: encodeApplied(incarnation, 1).length,
   digest: encodeDigest({
-    ...{ incarnation, sequence: 1, generation: 1, bits: 20 },
-    ...{ exactCount: 0, exactChecksum: 0, patternCount: 0, patternChecksum: 0 },
+    incarnation,
+    sequence: 1,
+    generation: 1,
+    bits: 20,
+    exactCount: 0,
+    exactChecksum: 0,
+    patternCount: 0,
+    patternChecksum: 0,
   }).length,
   /** An empty group and the replica host's confirmation. */
   commit: groupBytes() + encodeState({ name: '0'.repeat(16), incarnation, number: 1 }).length,

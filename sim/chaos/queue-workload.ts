@@ -177,7 +177,10 @@ export class QueueWorkload {
   #client(clientId: string, profile: Partial<ClientProfile>): SimClient {
     const { clock, trace } = this.#world
     const world: ClientWorld = {
-      ...{ clock, trace, history: this.#history, nodeIds: this.#world.workersFor(clientId) },
+      clock,
+      trace,
+      history: this.#history,
+      nodeIds: this.#world.workersFor(clientId),
       dial: (nodeId, listener) => this.#world.node(nodeId).dial(listener),
     }
     const random = this.#world.random(`client ${clientId}`)

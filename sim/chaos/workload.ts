@@ -226,7 +226,11 @@ export class Workload {
     make('pub-q0', 0, { cleanStart: true, expirySeconds: 0 })
     const fading = this.addClient('pub-fading', {})
     this.#publishers.push({
-      ...{ client: fading, qos: 1, intervalMs: 400, topic, isRetainer: false },
+      client: fading,
+      qos: 1,
+      intervalMs: 400,
+      topic,
+      isRetainer: false,
       expirySeconds: [EXPIRY_SOON_SECONDS, EXPIRY_LATE_SECONDS],
     })
     const retained = (): string => `r/${this.#random.uint32() % 5}`

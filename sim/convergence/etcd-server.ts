@@ -77,7 +77,10 @@ export class EtcdServer {
     this.#state.transact({ compare: [], success: [member], failure: [] })
     const connection = this.#connect(nodeId, process)
     return new RouteRecords({
-      ...{ nodeId, keys, clock: process, random: this.#random },
+      nodeId,
+      keys,
+      clock: process,
+      random: this.#random,
       incarnation: () => incarnation,
       leaseId: () => leaseId,
       store: {

@@ -193,7 +193,12 @@ function tuningOf({
   const scaled = (bound: number): number => Math.ceil((bound * gossipDegree) / D)
   return {
     ...gossipsubTuning,
-    ...{ D: gossipDegree, Dlo: scaled(Dlo), Dhi: scaled(Dhi), Dscore: scaled(Dscore) },
-    ...{ Dlazy: gossipLazy, heartbeatInterval: heartbeatMs, floodPublish },
+    D: gossipDegree,
+    Dlo: scaled(Dlo),
+    Dhi: scaled(Dhi),
+    Dscore: scaled(Dscore),
+    Dlazy: gossipLazy,
+    heartbeatInterval: heartbeatMs,
+    floodPublish,
   }
 }

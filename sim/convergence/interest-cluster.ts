@@ -62,7 +62,12 @@ export class InterestCluster {
     this.gossip = new GossipsubNetwork(clock, settings, costs)
     this.etcd = new EtcdServer(clock, this.network, costs, random('etcd'))
     this.#context = {
-      ...{ clock, settings, costs, network: this.network, gossip: this.gossip, etcd: this.etcd },
+      clock,
+      settings,
+      costs,
+      network: this.network,
+      gossip: this.gossip,
+      etcd: this.etcd,
       random: random('links'),
       listening: new Map(),
       onSent: frame => this.#countFrame(frame),

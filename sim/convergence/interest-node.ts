@@ -63,7 +63,10 @@ export class InterestNode {
     this.#gossip = new GossipsubHost(host, context.gossip)
     this.interest = new InterestExchange(
       {
-        ...{ clock, gossip: this.#gossip, transport: this.#transport, logger: silent },
+        clock,
+        gossip: this.#gossip,
+        transport: this.#transport,
+        logger: silent,
         ...(mode === 'etcd' ? { records: context.etcd.register(this.address, clock) } : {}),
         local: { filters: () => [...filters] },
         remote: this.#remoteIndex,

@@ -133,17 +133,15 @@ export class SimBroker {
       )
     this.broker = new BrokerNode(
       {
-        ...{
-          clock,
-          random,
-          logger,
-          transport,
-          gossip,
-          storeSize,
-          replication,
-          promotedReplicas,
-          restartNotice,
-        },
+        clock,
+        random,
+        logger,
+        transport,
+        gossip,
+        storeSize,
+        replication,
+        promotedReplicas,
+        restartNotice,
         ...journals,
         integrity,
         ...(replica && { timelineMemory: continuedTimeline(journals.timelineMemory, replica, clock) }),
@@ -161,7 +159,11 @@ export class SimBroker {
       },
       {
         ...nodeOptions(nodeId, world),
-        ...{ dataDirId, lockId: options.lockId, isRenamed, configuredId, cluster: world.cluster },
+        dataDirId,
+        lockId: options.lockId,
+        isRenamed,
+        configuredId,
+        cluster: world.cluster,
         hasDedicatedWorker: workerIds.some(id => world.dedicatedMachines.has(id)),
         ...(promotedReplica === undefined
           ? { declared: world.queues, ...(workerIds.length > 1 && { workers: workerIds }) }

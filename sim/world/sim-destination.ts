@@ -51,7 +51,15 @@ export class SimDestination implements ConnectorType {
         const messages = batch.map(message => {
           const { id, topic, qos, retain, stamp, enqueuedUs, properties, expiresInMs, publisher } = message
           return {
-            ...{ id, topic, qos, retain, stamp, enqueuedUs, properties, expiresInMs, publisher },
+            id,
+            topic,
+            qos,
+            retain,
+            stamp,
+            enqueuedUs,
+            properties,
+            expiresInMs,
+            publisher,
             payload: unpadded(Buffer.from(message.payload).toString()),
             nodeId,
             atMs: this.#clock.now(),

@@ -43,8 +43,17 @@ export function estimateSwitch(evidence: Evidence): SwitchEstimate {
   const lacksSpace = refusal !== undefined && ['quota', 'full', 'alarm'].includes(refusal.refusal)
   const fitsEtcd = isExceeded || lacksSpace ? false : complete ? true : null
   return {
-    ...{ mode, to, fits: to === 'gossip' || fitsEtcd, complete, refusal },
-    ...{ members, windowMs, inUseBytes, snapshotBytes, historyBytes, quota },
+    mode,
+    to,
+    fits: to === 'gossip' || fitsEtcd,
+    complete,
+    refusal,
+    members,
+    windowMs,
+    inUseBytes,
+    snapshotBytes,
+    historyBytes,
+    quota,
     ...figures,
     ...missing,
   }

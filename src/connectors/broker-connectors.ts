@@ -135,13 +135,13 @@ export class BrokerConnectors implements ConnectorControl, Feature {
       return 'connectors do not connect in a cluster that was restored with --trial'
     const loader = new DriverLoader(adapters, definition, {
       ...context,
-      ...{ partition: { index: 0, count: 1, label: 'test' }, isTest: true, isOwner: () => true },
-      ...{
-        connectorId: 'test',
-        isInPartition: () => false,
-        enqueue: () => false,
-        backlog: () => ({ messages: 0, bytes: 0, dropped: 0 }),
-      },
+      partition: { index: 0, count: 1, label: 'test' },
+      isTest: true,
+      isOwner: () => true,
+      connectorId: 'test',
+      isInPartition: () => false,
+      enqueue: () => false,
+      backlog: () => ({ messages: 0, bytes: 0, dropped: 0 }),
     })
     const timeoutMs = Math.min(definition.timeoutMs, TEST_TIMEOUT_MS_MAX)
     const attempt = async (): Promise<true> => {

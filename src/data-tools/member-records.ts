@@ -46,7 +46,11 @@ export async function readMember(context: ClusterContext, member: NodeId): Promi
   const last = entry && decodeIncarnation(entry, 1)
   const replicas = copies && decodeReplicaRecord(copies)
   return {
-    ...{ member, last, replicas, revision, isRunning: registered.length > 0 },
+    member,
+    last,
+    replicas,
+    revision,
+    isRunning: registered.length > 0,
     replicaHost:
       last?.isRetired === true ? undefined : (replicas?.promotedReplica ?? replicas?.replicas[0]?.nodeId),
     unchanged: [

@@ -164,7 +164,8 @@ export class BrokerQueues implements QueueControl, Feature {
     const mqtt = (this.#mqtt = this.#ports.mqtt())
     this.#missing = configured
     this.#owned = new OwnedQueues({
-      ...{ clock, nodeId },
+      clock,
+      nodeId,
       services: { ownership: coordinator.ownership, barrier },
       sessions: mqtt.sessions,
       queues: this.records,
@@ -215,7 +216,9 @@ export class BrokerQueues implements QueueControl, Feature {
     const rebalance = partitionBalancer({
       hasHeadroom: id =>
         coordinator.members.some(member => member.nodeId === id && member.lacksHeadroom !== true),
-      ...{ nodeId, clock, ...this.#ports.routing },
+      nodeId,
+      clock,
+      ...this.#ports.routing,
       queues: () => this.records.all(),
       candidates: () => this.#candidates(),
       canOwn: (member, declaration) => this.#canOwn(member, declaration),

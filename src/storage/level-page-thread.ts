@@ -124,7 +124,9 @@ export class LevelPageThread {
       const level = JSON.stringify(createRequire(import.meta.url).resolve('level'))
       const source = `(${String(servePages)})(require('node:worker_threads'), require(${level}).Level, ${String(readPage)})`
       const worker = new Worker(source, {
-        ...{ eval: true, execArgv: [], workerData: this.#database.location },
+        eval: true,
+        execArgv: [],
+        workerData: this.#database.location,
         resourceLimits: { maxYoungGenerationSizeMb: 4 },
       })
       const thread: Thread = { worker, pending: [], isReady: false }

@@ -37,7 +37,8 @@ export function messageView({ topic, payload, qos, retain, publisher }: Publishe
     topic,
     payload: bytes.toString(isText ? 'utf8' : 'base64'),
     encoding: isText ? 'text' : 'base64',
-    ...{ qos, retain },
+    qos,
+    retain,
     clientId: networkClientId(publisher) || null,
   }
 }

@@ -36,7 +36,9 @@ describe('single sign-on with admin.jwt', function () {
   async function configure(jwt: object = {}, admin: object = {}, file = path('node.yaml')) {
     const address = { host: '127.0.0.1', port: 0 }
     const config = {
-      ...{ node: { dataDir: `${file}.data` }, mqtt: address, mesh: address },
+      node: { dataDir: `${file}.data` },
+      mqtt: address,
+      mesh: address,
       auth: { jwt: { jwks: path('devices.json'), claims: RULES.claims } },
       admin: { ...address, token: TOKEN, jwt: { jwks: path('keys.json'), ...RULES, ...jwt }, ...admin },
     }

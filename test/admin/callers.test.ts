@@ -110,8 +110,12 @@ describe('admin tokens', () => {
     assert.deepEqual(orders(), [
       {
         ...line,
-        ...{ node: 'node-1', who: 'eve', through: 'node-0', order: 'POST /api/v1/drain' },
-        ...{ details: '{"ratePerSecond":100,"force":false}', outcome: 'done' },
+        node: 'node-1',
+        who: 'eve',
+        through: 'node-0',
+        order: 'POST /api/v1/drain',
+        details: '{"ratePerSecond":100,"force":false}',
+        outcome: 'done',
       },
     ])
   })
@@ -126,15 +130,24 @@ describe('admin tokens', () => {
     const here = { ...line, node: 'node-0' }
     assert.deepEqual(orders(), [
       {
-        ...{ ...here, who: 'eve', order: 'POST /api/v1/kick', outcome: 'done' },
+        ...here,
+        who: 'eve',
+        order: 'POST /api/v1/kick',
+        outcome: 'done',
         details: '{"by":"client","value":"sensor\\u{202e}\\n7"}',
       },
       {
-        ...{ ...here, who: 'admin.token', order: 'DELETE /api/v1/bans', outcome: 'BAN_UNKNOWN' },
+        ...here,
+        who: 'admin.token',
+        order: 'DELETE /api/v1/bans',
+        outcome: 'BAN_UNKNOWN',
         details: '{"by":"user","value":"bob"}',
       },
       {
-        ...{ ...here, who: 'admin.token', order: 'DELETE /api/v1/nodes/:nodeId', outcome: 'NODE_LIVE' },
+        ...here,
+        who: 'admin.token',
+        order: 'DELETE /api/v1/nodes/:nodeId',
+        outcome: 'NODE_LIVE',
         details: '{"nodeId":"live","force":false}',
       },
       { ...here, who: 'wall', order: 'POST /api/v1/mode', outcome: 'FORBIDDEN', details: '{}' },

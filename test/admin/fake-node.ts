@@ -507,19 +507,22 @@ export class FakeMembers {
 }
 
 const emptyQueue: QueueStatus = {
-  ...{ name: 'x', nodeId: 'node-0', oldestMs: undefined, messages: 0, bytes: 0, isRouted: true },
-  ...{
-    revision: 0,
-    inflight: 0,
-    again: 0,
-    parked: 0,
-    consumers: [],
-    done: 0,
-    refused: 0,
-    deadLetters: 0,
-    dropped: 0,
-    expired: 0,
-  },
+  name: 'x',
+  nodeId: 'node-0',
+  oldestMs: undefined,
+  messages: 0,
+  bytes: 0,
+  isRouted: true,
+  revision: 0,
+  inflight: 0,
+  again: 0,
+  parked: 0,
+  consumers: [],
+  done: 0,
+  refused: 0,
+  deadLetters: 0,
+  dropped: 0,
+  expired: 0,
 }
 
 const connector = { name: 'x', type: 'http', filters: [], partitions: 1, maxBytes: 1024, timeoutMs: 1000 }

@@ -24,8 +24,11 @@ describe('broker processes without plain ports', function () {
     const { certFile, keyFile } = authority.issue('/CN=node', { names: 'IP:127.0.0.1' })
     adminTls = { 'admin.tls.certFile': certFile, 'admin.tls.keyFile': keyFile }
     mqttTls = {
-      ...{ 'mqtt.enabled': 'false', 'mqtt.tls.host': '127.0.0.1', 'mqtt.tls.port': '0' },
-      ...{ 'mqtt.tls.certFile': certFile, 'mqtt.tls.keyFile': keyFile },
+      'mqtt.enabled': 'false',
+      'mqtt.tls.host': '127.0.0.1',
+      'mqtt.tls.port': '0',
+      'mqtt.tls.certFile': certFile,
+      'mqtt.tls.keyFile': keyFile,
     }
   })
   afterEach(() => Promise.all(brokers.splice(0).map(broker => broker.stop())))
@@ -36,8 +39,12 @@ describe('broker processes without plain ports', function () {
 
   async function start(id: string, flags: Record<string, string>) {
     const broker = BrokerProcess.withFlags(join(directory, id), {
-      ...{ 'node.id': id, 'mesh.host': '127.0.0.1', 'mesh.port': '0', 'sessions.drainTimeoutMs': '0' },
-      ...{ 'coordination.store': 'etcd', 'coordination.etcd.endpoints': etcd.url },
+      'node.id': id,
+      'mesh.host': '127.0.0.1',
+      'mesh.port': '0',
+      'sessions.drainTimeoutMs': '0',
+      'coordination.store': 'etcd',
+      'coordination.etcd.endpoints': etcd.url,
       ...mqttTls,
       ...flags,
     })

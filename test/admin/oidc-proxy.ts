@@ -40,15 +40,19 @@ export async function startProvider(
 /** Starts oauth2-proxy as docs/secure/ADMIN.md describes, but without HTTPS. Returns a function that stops it. */
 export async function startProxy(issuer: string, url: string, upstream: string): Promise<() => void> {
   const flags = {
-    ...{
-      provider: 'oidc',
-      'oidc-issuer-url': issuer,
-      'client-id': CLIENT.id,
-      'client-secret': CLIENT.secret,
-    },
-    ...{ 'http-address': new URL(url).host, 'redirect-url': `${url}/oauth2/callback`, upstream },
-    ...{ scope: 'openid email groups', 'email-domain': '*', 'pass-authorization-header': true },
-    ...{ 'cookie-refresh': '1m', 'cookie-samesite': 'lax', 'cookie-secure': false },
+    provider: 'oidc',
+    'oidc-issuer-url': issuer,
+    'client-id': CLIENT.id,
+    'client-secret': CLIENT.secret,
+    'http-address': new URL(url).host,
+    'redirect-url': `${url}/oauth2/callback`,
+    upstream,
+    scope: 'openid email groups',
+    'email-domain': '*',
+    'pass-authorization-header': true,
+    'cookie-refresh': '1m',
+    'cookie-samesite': 'lax',
+    'cookie-secure': false,
     'cookie-secret': randomBytes(16).toString('hex'),
   }
   const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`)

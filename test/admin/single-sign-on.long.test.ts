@@ -29,8 +29,10 @@ describe('single sign-on through oauth2-proxy, on three nodes with workers', fun
     proxyUrl = `http://127.0.0.1:${proxyPort}`
     provider = await startProvider(issuer, proxyUrl, { ann: ['ops'], bob: ['support'], cat: ['sales'] })
     const jwt = {
-      ...{ jwks: `${issuer}/jwks`, claims: [`iss=${issuer}`, 'aud=grapevine'] },
-      ...{ operatorClaims: ['groups=ops'], viewerClaims: ['groups=support'] },
+      jwks: `${issuer}/jwks`,
+      claims: [`iss=${issuer}`, 'aud=grapevine'],
+      operatorClaims: ['groups=ops'],
+      viewerClaims: ['groups=support'],
     }
     nodes = await cluster.start({ ...SECTIONS, admin: { port: 0, token: 'the-static-admin-token', jwt } })
     stopProxy = await startProxy(issuer, proxyUrl, nodes[0].adminUrl)

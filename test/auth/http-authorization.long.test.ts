@@ -121,8 +121,13 @@ describe('HTTP authorization', function () {
       ] as const)
         assert.equal(await publish(device, topic, 'x'), code)
       assert.deepEqual(requests.at(-1), {
-        ...{ clientid: '$tenant/acme/d', username: 'acme:device', peerhost: '127.0.0.1' },
-        ...{ action: 'publish', topic: '$tenant/acme/t/open', qos: '1', retain: 'false' },
+        clientid: '$tenant/acme/d',
+        username: 'acme:device',
+        peerhost: '127.0.0.1',
+        action: 'publish',
+        topic: '$tenant/acme/t/open',
+        qos: '1',
+        retain: 'false',
       })
       await assertReceives(reader, ['t/open=x', 't/will=gone'])
       await assertReceives(member, ['t/will=gone'])

@@ -3,8 +3,15 @@ import { listScenarios, planBench, type BenchArguments } from '../../bench/bench
 import { allScenarios } from '../../bench/scenarios/all-scenarios.ts'
 
 const given: BenchArguments = {
-  ...{ scenarios: [], seconds: '3', repeat: '3', against: 'mosquitto,aedes', mqtt: '3.1.1' },
-  ...{ flags: {}, json: undefined, html: undefined, command: 'grapevine bench' },
+  scenarios: [],
+  seconds: '3',
+  repeat: '3',
+  against: 'mosquitto,aedes',
+  mqtt: '3.1.1',
+  flags: {},
+  json: undefined,
+  html: undefined,
+  command: 'grapevine bench',
 }
 
 function mistakeOf(changes: Partial<BenchArguments>): string {

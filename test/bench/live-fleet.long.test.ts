@@ -19,8 +19,15 @@ describe('grapevine bench live-fleet', function () {
     scoped({ cores: null, signal: new AbortController().signal }, async ({ directory, signal }) => {
       const [json, html] = [join(directory, 'report.json'), join(directory, 'report.html')]
       const plan = planBench({
-        ...{ scenarios: ['live-fleet'], flags: { nodes: 2, devices: 50 }, against: 'mosquitto' },
-        ...{ seconds: '1', repeat: '1', mqtt: '3.1.1', command: '', json, html },
+        scenarios: ['live-fleet'],
+        flags: { nodes: 2, devices: 50 },
+        against: 'mosquitto',
+        seconds: '1',
+        repeat: '1',
+        mqtt: '3.1.1',
+        command: '',
+        json,
+        html,
       })
       assert(!('mistake' in plan))
       const lines: string[] = []

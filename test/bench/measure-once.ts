@@ -12,8 +12,16 @@ export async function measureOnce(
   seconds = 1,
 ): Promise<[ContestantResult, ...ContestantResult[]]> {
   const report = await runBench({
-    ...{ scenarios: [scenario], subject: grapevine, peers: [], reference: relay, coordination: etcd },
-    ...{ seconds, repeat: 1, version: 5, command: '', signal: new AbortController().signal },
+    scenarios: [scenario],
+    subject: grapevine,
+    peers: [],
+    reference: relay,
+    coordination: etcd,
+    seconds,
+    repeat: 1,
+    version: 5,
+    command: '',
+    signal: new AbortController().signal,
     onProgress: () => {},
     onScenario: () => {},
   })

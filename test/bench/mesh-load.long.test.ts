@@ -5,7 +5,10 @@ import { startBroker, type TestBroker } from '../support/broker.ts'
 
 const timing = { warmupMs: 0, measureMs: 300 }
 const spec: SpreadSpec = {
-  ...{ prefix: 'test', barrier: 'all', changesPerSecond: 20, probesAfterMs: [0, 10] },
+  prefix: 'test',
+  barrier: 'all',
+  changesPerSecond: 20,
+  probesAfterMs: [0, 10],
 }
 
 // The timeout is long because the runs wait for real brokers to respond and for missed messages to time out.

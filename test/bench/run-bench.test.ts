@@ -11,11 +11,18 @@ import { flowScenario } from '../../bench/scenarios/flow-scenario.ts'
 import type { Scenario } from '../../bench/scenarios/scenario.ts'
 
 const spec: FlowSpec = {
-  ...{ shape: 'pairs', qos: 1, payloadBytes: 64, publishers: 2, subscribers: 2 },
-  ...{ cleanSession: true, window: 20, ratePerSecond: null },
+  shape: 'pairs',
+  qos: 1,
+  payloadBytes: 64,
+  publishers: 2,
+  subscribers: 2,
+  cleanSession: true,
+  window: 20,
+  ratePerSecond: null,
 }
 const missing: BrokerPeer = {
-  ...{ name: 'nobody', settings: '' },
+  name: 'nobody',
+  settings: '',
   check: () => ({ missing: 'nobody is not installed; install it' }),
   start: async () => Promise.reject(new Error('must not be started')),
 }
@@ -26,17 +33,16 @@ async function run(
   seconds = 0.2,
 ): Promise<BenchReport> {
   return await runBench({
-    ...{
-      scenarios,
-      peers,
-      subject: aedes,
-      reference: relay,
-      coordination: missing,
-      seconds,
-      repeat: 1,
-      version: 4,
-    },
-    ...{ command: 'grapevine bench <tiny>', signal: new AbortController().signal },
+    scenarios,
+    peers,
+    subject: aedes,
+    reference: relay,
+    coordination: missing,
+    seconds,
+    repeat: 1,
+    version: 4,
+    command: 'grapevine bench <tiny>',
+    signal: new AbortController().signal,
     onProgress: () => {},
     onScenario: () => {},
   })
@@ -105,7 +111,11 @@ describe('runBench', function () {
   it('checks the budget of a self-contained scenario, and labels the result with the name that the scenario gives', async () => {
     const report = await run([
       {
-        ...{ id: 'own', title: 'Own', description: '', against: 'own', contestant: 'two nodes' },
+        id: 'own',
+        title: 'Own',
+        description: '',
+        against: 'own',
+        contestant: 'two nodes',
         metrics: [{ key: 'share', title: 'share', unit: '%', better: 'lower' }],
         budgets: [{ kind: 'at-most', value: 0.01 }],
         measure: () => Promise.resolve({ metrics: { share: 0.02 } }),
@@ -133,7 +143,9 @@ describe('runBench', function () {
   it('leaves failed runs out of the latency chart in the HTML report', async () => {
     const report = await run([
       {
-        ...{ id: 'own', title: 'Own', description: '' },
+        id: 'own',
+        title: 'Own',
+        description: '',
         against: 'own',
         metrics: [{ key: 'p99Ms', title: 'p99', unit: 'ms', better: 'lower' }],
         measure: () => Promise.resolve({ metrics: { p99Ms: 2 }, latencyCurve: [[99, 2]] }),

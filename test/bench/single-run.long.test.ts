@@ -27,7 +27,9 @@ describe('singleRun', () => {
   async function otherCoresDuring(work: () => void): Promise<number | undefined> {
     const { otherCores } = await singleRun({
       scenario: {
-        ...{ id: 'own', title: '', description: '' },
+        id: 'own',
+        title: '',
+        description: '',
         against: 'own',
         metrics: [{ key: 'none', title: '', unit: '' }],
         measure: () => {

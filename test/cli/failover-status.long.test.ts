@@ -33,8 +33,11 @@ describe('grapevine status and nodes with replication', function () {
     const home = join(directory, id)
     await mkdir(home)
     const coordination = {
-      ...{ store: 'etcd', etcd: { endpoints: [etcd.url] } },
-      ...{ leaseTtlMs: 3000, renewIntervalMs: 500, leaseMarginMs: 500 },
+      store: 'etcd',
+      etcd: { endpoints: [etcd.url] },
+      leaseTtlMs: 3000,
+      renewIntervalMs: 500,
+      leaseMarginMs: 500,
     }
     const node = { id, cluster: 'copies', dataDir: join(home, 'data') }
     return BrokerProcess.start(home, { node, coordination })
@@ -60,7 +63,9 @@ describe('grapevine status and nodes with replication', function () {
   it('show the replica hosts, the progress of a failover, and its completion', async () => {
     for (let i = 0; i < SESSIONS; i++) {
       const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${a.mqttPort}`, {
-        ...{ protocolVersion: 5, clientId: `sensor-${i}`, clean: false },
+        protocolVersion: 5,
+        clientId: `sensor-${i}`,
+        clean: false,
         properties: { sessionExpiryInterval: 3600 },
       })
       await client.endAsync()

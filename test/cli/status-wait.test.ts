@@ -19,9 +19,23 @@ const LAGGING = { at: 'a', behindSinceMs: 1 }
 
 function member(nodeId: string, self: boolean): MemberStatus {
   return {
-    ...{ nodeId, self, incarnation: 1, state: 'ready', leader: false, linkUp: true, interestKnown: true },
-    ...{ filters: 0, version: '1', mqttAddress: '', adminUrl: '', startedAtMs: 0, load: null },
-    ...{ suspended: false, health: null, accessDiffers: false, replica: IN_SYNC },
+    nodeId,
+    self,
+    incarnation: 1,
+    state: 'ready',
+    leader: false,
+    linkUp: true,
+    interestKnown: true,
+    filters: 0,
+    version: '1',
+    mqttAddress: '',
+    adminUrl: '',
+    startedAtMs: 0,
+    load: null,
+    suspended: false,
+    health: null,
+    accessDiffers: false,
+    replica: IN_SYNC,
   }
 }
 

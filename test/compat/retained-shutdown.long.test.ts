@@ -34,9 +34,14 @@ describe('retained messages on real nodes that were offline for longer than reta
 
   async function start(id: string, program?: string): Promise<void> {
     const flags = {
-      ...{ 'node.id': id, 'mesh.host': '127.0.0.1', 'mesh.port': '0', 'sessions.replicationFactor': '1' },
-      ...{ 'coordination.store': 'etcd', 'coordination.etcd.endpoints': etcd.url },
-      ...{ 'retained.tombstoneTtlMs': String(TTL_MS), 'sessions.drainTimeoutMs': '0' },
+      'node.id': id,
+      'mesh.host': '127.0.0.1',
+      'mesh.port': '0',
+      'sessions.replicationFactor': '1',
+      'coordination.store': 'etcd',
+      'coordination.etcd.endpoints': etcd.url,
+      'retained.tombstoneTtlMs': String(TTL_MS),
+      'sessions.drainTimeoutMs': '0',
     }
     const node = BrokerProcess.withFlags(join(directory, id), flags, program === undefined ? {} : { program })
     nodes.set(id, node)

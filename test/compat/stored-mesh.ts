@@ -89,7 +89,10 @@ function expected(found: {
 }): Expected {
   const { outboxMessages, ...halfway } = found
   const message = (topic: string, payload: string, qos: number, more: object = {}): ExpectedMessage => ({
-    ...{ topic, payload, qos, retain: false },
+    topic,
+    payload,
+    qos,
+    retain: false,
     properties: more,
   })
   const retained = (topic: string, payload: string, qos: number, more: object = {}): ExpectedMessage => ({

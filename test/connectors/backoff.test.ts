@@ -14,8 +14,12 @@ describe('A sender whose destination is down for an hour', () => {
     let [opens, warnings] = [0, 0]
     const sender = new Sender(
       {
-        ...{ clock, random: new SeededRandom(1), logger: { ...silentLogger, warn: () => warnings++ } },
-        ...{ isOwner: () => true, discards: () => false, redact: text => text },
+        clock,
+        random: new SeededRandom(1),
+        logger: { ...silentLogger, warn: () => warnings++ },
+        isOwner: () => true,
+        discards: () => false,
+        redact: text => text,
         open: () => {
           opens++
           if (clock.now() < 3_600_000) return Promise.reject(new Error('connection refused'))

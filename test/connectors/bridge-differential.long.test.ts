@@ -118,8 +118,12 @@ async function startGrapevine(lines: readonly string[]): Promise<Server> {
   const { values, notes } = await convertText(lines.join('\n'))
   assert.doesNotMatch(notes.join('\n'), /left out/)
   const config = configSchema.parse({
-    ...{ node: { id: 'site', dataDir }, auth: { anonymous: true }, connectors: values.get('connectors') },
-    ...{ mqtt: { host: '127.0.0.1', port }, mesh: { host: '127.0.0.1', port: 0 }, admin: { port: 0 } },
+    node: { id: 'site', dataDir },
+    auth: { anonymous: true },
+    connectors: values.get('connectors'),
+    mqtt: { host: '127.0.0.1', port },
+    mesh: { host: '127.0.0.1', port: 0 },
+    admin: { port: 0 },
   })
   const start = async () => {
     const started = await createNode(config, { logger: silentLogger })

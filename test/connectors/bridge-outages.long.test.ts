@@ -52,8 +52,11 @@ describe('MQTT connectors whose remote broker is down for a minute and whose own
     // The remote cluster declares a link of its own only to accept the incoming one. The filter `none` matches no message.
     const config = configSchema.parse({
       node: { id: 'remote', cluster: 'outage', dataDir },
-      ...{ mqtt: { host: '127.0.0.1', port }, mesh: { host: '127.0.0.1', port: 0 }, admin: { port: 0 } },
-      ...{ auth: { anonymous: true }, connectors: [{ ...link, name: 'source', filters: ['none'] }] },
+      mqtt: { host: '127.0.0.1', port },
+      mesh: { host: '127.0.0.1', port: 0 },
+      admin: { port: 0 },
+      auth: { anonymous: true },
+      connectors: [{ ...link, name: 'source', filters: ['none'] }],
     })
     let remote: GrapevineNode | undefined
     const stop = async (): Promise<void> => await remote?.stop()

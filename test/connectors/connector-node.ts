@@ -45,7 +45,9 @@ export class ConnectorNode {
     const listen = { host: '127.0.0.1', port: 0 }
     const config = configSchema.parse({
       node: { id: cluster, cluster, dataDir: join(directory, 'data'), secretsDir: directory },
-      ...{ mqtt: listen, mesh: listen, admin: listen },
+      mqtt: listen,
+      mesh: listen,
+      admin: listen,
       auth: { anonymous: true, aclFile: join(directory, 'acl') },
       queues: { declared: [{ name: 'rejected' }] },
     })
@@ -64,7 +66,8 @@ export class ConnectorNode {
 
   async apply(name: string, keys: object): Promise<void> {
     const response = await fetch(`${this.node.adminUrl}/api/v1/connectors/${name}`, {
-      ...{ method: 'PUT', headers: { 'content-type': 'application/json' } },
+      method: 'PUT',
+      headers: { 'content-type': 'application/json' },
       body: JSON.stringify({ definition: { name, deadLetters: 'rejected', ...keys } }),
     })
     assert.ok(response.ok, await response.text())

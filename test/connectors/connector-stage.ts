@@ -8,8 +8,12 @@ import type { BrokerNode } from '../../src/node/broker-node.ts'
 import { Stage } from '../sim/support/queue-stage.ts'
 
 export const out: ConnectorDefinition = {
-  ...{ name: 'out', type: 'sim', filters: ['t/#'] },
-  ...{ partitions: 1, maxBytes: 2 ** 30, timeoutMs: 2000 },
+  name: 'out',
+  type: 'sim',
+  filters: ['t/#'],
+  partitions: 1,
+  maxBytes: 2 ** 30,
+  timeoutMs: 2000,
 }
 
 /** A simulated cluster with one connector, `out`. */

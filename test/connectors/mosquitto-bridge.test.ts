@@ -45,8 +45,11 @@ describe('a bridge to Mosquitto', function () {
   async function startNode(connectors: unknown) {
     const config = configSchema.parse({
       node: { id: 'plant', dataDir: join(directory, 'data'), secretsDir: directory },
-      ...{ mqtt: { host: '127.0.0.1', port: 0 }, mesh: { host: '127.0.0.1', port: 0 }, admin: { port: 0 } },
-      ...{ auth: { anonymous: true }, connectors: connectors as NodeConfigInput['connectors'] },
+      mqtt: { host: '127.0.0.1', port: 0 },
+      mesh: { host: '127.0.0.1', port: 0 },
+      admin: { port: 0 },
+      auth: { anonymous: true },
+      connectors: connectors as NodeConfigInput['connectors'],
     })
     const node = await createNode(config, { logger: silentLogger })
     cleanups.push(() => node.stop())
@@ -120,8 +123,11 @@ describe('a bridge to Mosquitto', function () {
     ])
     const tls = { caFile: 'ca.pem', certFile: 'cert.pem', keyFile: 'key.pem' }
     const bridge = {
-      ...{ type: 'mqtt', urls: [`mqtts://127.0.0.1:${tlsPort}`], topics: [{ filter: '#' }] },
-      ...{ username: 'plant', passwordFile: 'password' },
+      type: 'mqtt',
+      urls: [`mqtts://127.0.0.1:${tlsPort}`],
+      topics: [{ filter: '#' }],
+      username: 'plant',
+      passwordFile: 'password',
     }
     const { node, untilConnector } = await startNode([
       { ...bridge, name: 'up', tls: { ...tls, serverName: 'broker.test' } },
@@ -147,7 +153,8 @@ describe('a bridge to Mosquitto', function () {
       topics: [{ filter: 'a' }],
     }
     const response = await fetch(`${node.adminUrl}/api/v1/connectors/up/test`, {
-      ...{ method: 'POST', headers: { 'content-type': 'application/json' } },
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
       body: JSON.stringify({ definition }),
     })
     assert.match(await response.text(), /the test uses the client id plant-test/)
@@ -186,7 +193,10 @@ describe('a bridge to Mosquitto', function () {
       const broker = await startMosquitto(['log_dest topic', 'log_type unsubscribe'])
       const address = `127.0.0.1:${broker.port}`
       const bridge = (...filters: string[]) => ({
-        ...{ name: 'up', type: 'mqtt', urls: [`mqtt://${address}`], protocolVersion },
+        name: 'up',
+        type: 'mqtt',
+        urls: [`mqtt://${address}`],
+        protocolVersion,
         topics: filters.map(filter => ({ filter, direction: 'in', remotePrefix: 'site/' })),
       })
       const { node, untilConnector } = await startNode([bridge('kept', 'restored', 'removed/#')])

@@ -59,8 +59,12 @@ export class ScriptedSender {
     }
     this.sender = new Sender(
       {
-        ...{ clock, random: this.random, logger: silentLogger },
-        ...{ isOwner: () => true, discards: () => false, redact: text => text },
+        clock,
+        random: this.random,
+        logger: silentLogger,
+        isOwner: () => true,
+        discards: () => false,
+        redact: text => text,
         open: async () => {
           this.opens++
           await pause(clock, 5)

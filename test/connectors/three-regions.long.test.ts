@@ -36,8 +36,14 @@ describe('three linked clusters of two broker processes and an etcd each, 100 ms
     const etcd = await startPrivateEtcd()
     cleanup.push(() => etcd.close())
     const connectors = othersThan(cluster).map(name => ({
-      ...{ name, type: 'link', urls: [`mqtt://127.0.0.1:${route(cluster, name).proxy.port}`] },
-      ...{ filters: ['fleet/#'], username: cluster, acceptUser: name, partitions: 2, timeoutMs: 10_000 },
+      name,
+      type: 'link',
+      urls: [`mqtt://127.0.0.1:${route(cluster, name).proxy.port}`],
+      filters: ['fleet/#'],
+      username: cluster,
+      acceptUser: name,
+      partitions: 2,
+      timeoutMs: 10_000,
     }))
     for (const id of [`${cluster}-1`, `${cluster}-2`]) {
       const home = join(directory, id)
@@ -137,8 +143,11 @@ describe('three linked clusters of two broker processes and an etcd each, 100 ms
     )
     const publishers = regions.flatMap(({ name, client }) =>
       [0, 1, 2, 3].map(index => ({
-        ...{ client, publisher: `${name}/${index}`, qos: 1 as const },
-        ...{ sent: 0, acknowledged: new Set<number>() },
+        client,
+        publisher: `${name}/${index}`,
+        qos: 1 as const,
+        sent: 0,
+        acknowledged: new Set<number>(),
       })),
     )
 

@@ -35,8 +35,11 @@ describe('connectors on nodes with two workers', function () {
         { name: 'bridge', type: 'mqtt', urls, topics: [{ filter: 'plant/#', direction: 'both' }] },
       )
     return BrokerProcess.withFlags(join(directory, cluster), {
-      ...{ 'node.cluster': cluster, 'node.workers': '2', 'mqtt.port': String(ports[cluster]) },
-      ...{ connectors: JSON.stringify(connectors), ...strictBarrierFlags },
+      'node.cluster': cluster,
+      'node.workers': '2',
+      'mqtt.port': String(ports[cluster]),
+      connectors: JSON.stringify(connectors),
+      ...strictBarrierFlags,
     })
   }
 

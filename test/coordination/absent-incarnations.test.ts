@@ -13,9 +13,12 @@ describe('AbsentIncarnations', () => {
     rig = new Rig()
     isSuperseded = false
     const { clock } = rig
-    const { store, logger } = new Claimant(rig, 'b')
+    const { store } = new Claimant(rig, 'b')
     absent = new AbsentIncarnations({
-      ...{ clock, store, keys, logger, peerLeaseMs: 1000 },
+      clock,
+      store,
+      keys,
+      peerLeaseMs: 1000,
       grantor: { isGranted: () => false } as unknown as PeerLeaseGrantor,
       self: () => ({ nodeId: 'b', incarnation: 101 }),
       isProvenDead: () => false,

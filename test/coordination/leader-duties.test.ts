@@ -283,8 +283,15 @@ describe('LeaderDuties', () => {
       await cluster.clock.advance(40_000)
       assert.equal(cluster.firings.length, 0)
       const value = encodeOwnership({
-        ...{ node: 'a', incarnation: a.incarnation, epoch: 1, tokenRevision: 0, nonce: 'n', expiry: 0 },
-        ...{ how: 'clean', from: 'b', sinceMs: cluster.clock.wallNow() },
+        node: 'a',
+        incarnation: a.incarnation,
+        epoch: 1,
+        tokenRevision: 0,
+        nonce: 'n',
+        expiry: 0,
+        how: 'clean',
+        from: 'b',
+        sinceMs: cluster.clock.wallNow(),
       })
       await cluster.write([{ type: 'put', key: cluster.keys.session('x'), value }])
       await cluster.clock.advance(15_000)

@@ -77,8 +77,14 @@ describe('importing a standalone node into a cluster', () => {
   async function runImport(settings: StorePage = []) {
     for (const disk of disks) await disk.flush()
     const context = {
-      ...{ ...ports, store, keys, workers: [first, second], settings, isStandalone: true },
-      ...{ progress: () => undefined, checkMember: () => undefined },
+      ...ports,
+      store,
+      keys,
+      workers: [first, second],
+      settings,
+      isStandalone: true,
+      progress: () => undefined,
+      checkMember: () => undefined,
     }
     return importIntoCluster(context, await planImport(context))
   }

@@ -42,8 +42,11 @@ describe('migrate, backup and restore', function () {
 
   const path = (name: string): string => join(directory, name)
   const onEtcd = (): Record<string, string> => ({
-    ...{ 'coordination.store': 'etcd', 'coordination.etcd.endpoints': etcd.url },
-    ...{ 'mesh.host': '127.0.0.1', 'mesh.port': '0', 'sessions.failoverAfterMs': '10000' },
+    'coordination.store': 'etcd',
+    'coordination.etcd.endpoints': etcd.url,
+    'mesh.host': '127.0.0.1',
+    'mesh.port': '0',
+    'sessions.failoverAfterMs': '10000',
   })
 
   function start(id: string, flags: Record<string, string> = {}, dir = id): Promise<BrokerProcess> {

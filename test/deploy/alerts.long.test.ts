@@ -211,7 +211,8 @@ describe('deploy/monitoring, evaluated by promtool', function () {
     })
     const input = [
       ...target('job="eu",instance="a"', {
-        ...{ up: '1+0x18 0 0', grapevine_cluster_members: '1+0x18 stale' },
+        up: '1+0x18 0 0',
+        grapevine_cluster_members: '1+0x18 stale',
         ...load('1+60x18 stale'),
       }),
       ...target('job="us",instance="b"', { ...healthy(1), ...load(`1+60x${MINUTES}`) }),

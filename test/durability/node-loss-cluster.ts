@@ -45,8 +45,11 @@ export function nodeLossCluster() {
     const home = join(directory, id)
     await mkdir(home, { recursive: true })
     const coordination = {
-      ...{ store: 'etcd', etcd: { endpoints: [etcd.url] } },
-      ...{ leaseTtlMs, renewIntervalMs: 500, leaseMarginMs: 500 },
+      store: 'etcd',
+      etcd: { endpoints: [etcd.url] },
+      leaseTtlMs,
+      renewIntervalMs: 500,
+      leaseMarginMs: 500,
     }
     const node = { id, zone, workers, cluster: 'node-loss', dataDir: dataDir(id) }
     const heap = heapMib === undefined ? [] : [`--max-old-space-size=${heapMib}`]
@@ -64,7 +67,10 @@ export function nodeLossCluster() {
   function connect(id: string, options: { clientId: string; clean: boolean }): MqttClient {
     const port = brokers.get(id)?.mqttPort ?? 0
     const client = mqtt.connect(`mqtt://127.0.0.1:${port}`, {
-      ...{ ...options, protocolVersion: 5, reconnectPeriod: 200, reconnectOnConnackError: true },
+      ...options,
+      protocolVersion: 5,
+      reconnectPeriod: 200,
+      reconnectOnConnackError: true,
       properties: { sessionExpiryInterval: 3600 },
     })
     client.on('error', () => undefined)

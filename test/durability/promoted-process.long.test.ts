@@ -39,7 +39,8 @@ describe('The process of a promoted replica', function () {
     await until(async () => (await brokers.get('a')?.metric('grapevine_replica_in_sync')) === 1)
     const host = brokers.get('b')!
     const drain = await fetch(`${host.adminUrl}/api/v1/drain`, {
-      ...{ method: 'POST', headers: { 'content-type': 'application/json' } },
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
       body: JSON.stringify({ force: true }),
     })
     assert.equal(drain.status, 202)

@@ -40,7 +40,8 @@ describe('A node with workers that is replaced during its failover', function ()
     )
     // Draining the only other node keeps the failover from completing.
     const drain = await fetch(`${brokers.get('b')?.adminUrl}/api/v1/drain`, {
-      ...{ method: 'POST', headers: { 'content-type': 'application/json' } },
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
       body: JSON.stringify({ force: true }),
     })
     assert.equal(drain.status, 202)

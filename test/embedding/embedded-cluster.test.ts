@@ -20,7 +20,8 @@ describe('two embedded nodes with an ACL and presence events', function () {
     const aclFile = join(directory, 'acl')
     await writeFile(aclFile, 'topic readwrite open/#\ntopic read $SYS/brokers/+/clients/visible/+\n')
     mesh = await RealMesh.start({
-      ...{ nodeIds: ['a', 'b'], store: 'shared' },
+      nodeIds: ['a', 'b'],
+      store: 'shared',
       config: {
         mqtt: { host: '127.0.0.1', port: 0, ws: { host: '127.0.0.1', port: 0 }, presenceEvents: true },
         auth: { anonymous: true, aclFile },

@@ -83,7 +83,10 @@ describe('the in-process client behind node.publish() and node.subscribe()', () 
         properties: { ...message?.properties, userProperties: { ...message?.properties.userProperties } },
       },
       {
-        ...{ topic: 't', payload: Buffer.from([0, 255, 128]), qos: 1, retain: true },
+        topic: 't',
+        payload: Buffer.from([0, 255, 128]),
+        qos: 1,
+        retain: true,
         properties: { ...common, correlationData: Buffer.from([7]), userProperties },
       },
     )

@@ -50,7 +50,12 @@ function connect(
     () => connack.resolve(undefined),
   )
   socket.send({
-    ...{ cmd: 'connect', protocolId: 'MQTT', protocolVersion: 5, clientId, clean, keepalive: 0 },
+    cmd: 'connect',
+    protocolId: 'MQTT',
+    protocolVersion: 5,
+    clientId,
+    clean,
+    keepalive: 0,
     properties: { sessionExpiryInterval: 3600 },
   })
   return { connack: connack.promise, socket, subscribed: subscribed.promise }

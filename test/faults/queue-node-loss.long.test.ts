@@ -32,8 +32,11 @@ describe('a durable queue whose machine is permanently lost with its disk, repea
   const publishers = nodeIds.map(
     (_, i) =>
       new LoadPublisher({
-        ...{ name: `p${i}`, topic: `jobs/${i}`, qos: i === 2 ? 2 : 1 },
-        ...{ version: 5, mayBeRefused: true },
+        name: `p${i}`,
+        topic: `jobs/${i}`,
+        qos: i === 2 ? 2 : 1,
+        version: 5,
+        mayBeRefused: true,
       }),
   )
   const workers = nodeIds.map((_, i) => new QueueWorker(`w${i}`, 'jobs', answerTo))

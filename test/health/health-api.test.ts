@@ -22,17 +22,22 @@ const STALLED = { name: 'storage', ok: false, kind: 'disk-stalled', detail: 'sta
 
 function memberOf(nodeId: string): MemberStatus {
   return {
-    ...{
-      nodeId,
-      incarnation: 1,
-      state: 'ready',
-      leader: false,
-      self: false,
-      linkUp: true,
-      interestKnown: true,
-    },
-    ...{ filters: 0, version: '', mqttAddress: '', adminUrl: '', startedAtMs: 0, load: null },
-    ...{ suspended: false, health: null, accessDiffers: false },
+    nodeId,
+    incarnation: 1,
+    state: 'ready',
+    leader: false,
+    self: false,
+    linkUp: true,
+    interestKnown: true,
+    filters: 0,
+    version: '',
+    mqttAddress: '',
+    adminUrl: '',
+    startedAtMs: 0,
+    load: null,
+    suspended: false,
+    health: null,
+    accessDiffers: false,
   }
 }
 

@@ -61,12 +61,13 @@ describe('clients authenticated by token, certificate or external service', () =
         ws: { host: '127.0.0.1', port: 0 },
         wss: { host: '127.0.0.1', port: 0 },
         tls: {
-          ...{ host: '127.0.0.1', port: 0, certFile, keyFile },
-          ...{
-            clientCaFile: authority.caFile,
-            clientCrlFile: authority.crlFile,
-            clientCertificate: 'optional',
-          },
+          host: '127.0.0.1',
+          port: 0,
+          certFile,
+          keyFile,
+          clientCaFile: authority.caFile,
+          clientCrlFile: authority.crlFile,
+          clientCertificate: 'optional',
         },
       },
     })

@@ -41,7 +41,10 @@ describe('a misbehaving member of a real mesh', () => {
     rogueKey = openHostKey(await generateHostKey())
     rogue = await createMeshHost({
       privateKey: rogueKey,
-      ...{ listenHost: '127.0.0.1', listenPort: 0, pubsub: () => undefined, logger: new MemoryLogger() },
+      listenHost: '127.0.0.1',
+      listenPort: 0,
+      pubsub: () => undefined,
+      logger: new MemoryLogger(),
     })
     const { peerId, addresses: own } = rogue
     const [a, b] = addresses as [PeerAddress, PeerAddress]
@@ -66,7 +69,11 @@ describe('a misbehaving member of a real mesh', () => {
   /** Opens a link like a real member, but with the given identity in its handshake. Returns the streams. */
   async function link(nodeId: string, incarnation: number): Promise<Stream[]> {
     const hello = encodeHello({
-      ...{ wireVersion: LINK_WIRE_VERSION, linkId: '0123456789abcdef', cluster: 'test', nodeId, incarnation },
+      wireVersion: LINK_WIRE_VERSION,
+      linkId: '0123456789abcdef',
+      cluster: 'test',
+      nodeId,
+      incarnation,
       features: 0,
     })
     const streams = await Promise.all(peerChannels.map(channel => open(channelProtocol(channel))))
@@ -95,14 +102,12 @@ describe('a misbehaving member of a real mesh', () => {
       const exact = new ExactChanges()
       exact.added(1, 2)
       const [message] = encodeDeltas({
-        ...{
-          nodeId: 'node-0',
-          incarnation: 1,
-          firstSequence: ++sequence,
-          generation: 1,
-          exact,
-          patterns: [],
-        },
+        nodeId: 'node-0',
+        incarnation: 1,
+        firstSequence: ++sequence,
+        generation: 1,
+        exact,
+        patterns: [],
       })
       a.gossip.publish(message ?? new Uint8Array(0))
       return heard > 0
@@ -176,7 +181,9 @@ describe('a misbehaving member of a real mesh', () => {
     const seqno = new Uint8Array(8)
     new DataView(seqno.buffer).setBigUint64(0, sequence)
     return {
-      ...{ from: peerIdFromString(from).toMultihash().bytes, seqno, topic: gossipTopic('test') },
+      from: peerIdFromString(from).toMultihash().bytes,
+      seqno,
+      topic: gossipTopic('test'),
       data: new TextEncoder().encode(text),
     }
   }

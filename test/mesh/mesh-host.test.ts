@@ -57,7 +57,9 @@ describe('MeshHost', () => {
       let peerStore!: GossipSubComponents['peerStore']
       const made = await createMeshHost({
         privateKey: openHostKey(await generateHostKey()),
-        ...{ listenHost: '127.0.0.1', listenPort: 0, logger: new MemoryLogger() },
+        listenHost: '127.0.0.1',
+        listenPort: 0,
+        logger: new MemoryLogger(),
         pubsub: (components: GossipSubComponents): GossipSub => {
           peerStore = components.peerStore
           return gossipsubService('test')(components)

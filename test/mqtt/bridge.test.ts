@@ -31,7 +31,12 @@ describe('a client that sets the bridge bit in the CONNECT protocol level', () =
         for (const qos of [0, 1, 2] as const) {
           const payload = `${publisher === bridge ? 'own' : 'foreign'} ${qos}`
           publisher.send({
-            ...{ cmd: 'publish', topic: 'a', payload, qos, retain: qos > 0, dup: false },
+            cmd: 'publish',
+            topic: 'a',
+            payload,
+            qos,
+            retain: qos > 0,
+            dup: false,
             ...(qos > 0 && { messageId: 10 + qos }),
           })
           await harness.settle()

@@ -38,7 +38,10 @@ class Scene {
     },
   })
   readonly consumer: QueueConsumer = {
-    ...{ clientId: 'c', nodeId: 'here', credit: 5, canAccept: () => true },
+    clientId: 'c',
+    nodeId: 'here',
+    credit: 5,
+    canAccept: () => true,
     deliver: delivery => {
       this.given.push(delivery)
       return true
@@ -62,7 +65,7 @@ describe('the consumer of a durable queue that another node owns', () => {
     scene.consumer.requestCredit = hasPriority => requests.push(hasPriority)
     await scene.clock.advance(1)
     const give = '{"type":"give","attachmentId":1,"queueId":"id","position":1,"attempt":1,"isToBeSaid":true}'
-    scene.hear('a', { ...(JSON.parse(give) as QueueFrame), ...{ publication } })
+    scene.hear('a', { ...(JSON.parse(give) as object), publication } as QueueFrame)
     scene.hear('a', JSON.parse('{"type":"wants","attachmentId":1,"isNeeded":true}') as QueueFrame)
     assert.deepEqual([scene.given[0]?.needsTopicAck, requests], [true, [true]])
     scene.connections.stop()
@@ -125,8 +128,12 @@ describe('the consumer of a durable queue that another node owns', () => {
     const heard: string[] = []
     const note = (what: string) => () => void heard.push(what)
     scene.connections.setOpen('jobs', {
-      ...{ attach: note('attach'), detach: note('detach'), creditChanged: note('credited') },
-      ...{ settle: note('answer'), finished: note('finished'), declined: note('declined') },
+      attach: note('attach'),
+      detach: note('detach'),
+      creditChanged: note('credited'),
+      settle: note('answer'),
+      finished: note('finished'),
+      declined: note('declined'),
     })
     await scene.clock.advance(1)
     assert.deepEqual(heard, ['finished', 'attach'])

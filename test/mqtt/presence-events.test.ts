@@ -34,8 +34,14 @@ describe('presence events', () => {
     const connectedAt = events()[0]?.['ts'] as number
     assert.ok(connectedAt <= ts - 5000 && connectedAt > ts - 5010)
     const common = {
-      ...{ node: 'self', clientid: 'c', username: 'u', ipaddress: 'memory', sockport: null },
-      ...{ proto_name: 'MQTT', proto_ver: 4, connected_at: connectedAt },
+      node: 'self',
+      clientid: 'c',
+      username: 'u',
+      ipaddress: 'memory',
+      sockport: null,
+      proto_name: 'MQTT',
+      proto_ver: 4,
+      connected_at: connectedAt,
     }
     assert.deepEqual(topics(), ['c/connected', 'c/disconnected'])
     assert.deepEqual(events(), [

@@ -92,7 +92,9 @@ describe('per-session subscription limits', () => {
     const [unclaimed] = harness.broker.sessions.unclaimed()
     const token = { epoch: 1, revision: 9 }
     harness.ownership.answer = () => ({
-      ...{ status: 'claimed', token, isTransferred: false },
+      status: 'claimed',
+      token,
+      isTransferred: false,
       resumableToken: unclaimed?.token,
     })
     const client = await harness.connect('c', packet)

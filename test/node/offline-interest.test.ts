@@ -23,7 +23,10 @@ describe('The subscription interest of an offline node, as other nodes remember 
     const { clock, trace } = world
     return new SimClient(
       {
-        ...{ clock, trace, history, nodeIds: [home.nodeId] },
+        clock,
+        trace,
+        history,
+        nodeIds: [home.nodeId],
         dial: (nodeId, listener) => world.node(nodeId).dial(listener),
       },
       {

@@ -21,7 +21,10 @@ describe('A node that rejoins and has no link yet to an existing member', functi
     const client = async (clientId: string, { nodeId }: SimNode): Promise<SimClient> => {
       const made = new SimClient(
         {
-          ...{ clock: world.clock, trace: world.trace, history, nodeIds: [nodeId] },
+          clock: world.clock,
+          trace: world.trace,
+          history,
+          nodeIds: [nodeId],
           dial: (at, listener) => world.node(at).dial(listener),
         },
         { clientId, version: 5, cleanStart: false, expirySeconds: 3600, willDelaySeconds: undefined },

@@ -15,7 +15,10 @@ describe('BrokerQueues', () => {
     const queues = new BrokerQueues({
       configured: ['queue-0', 'extra'].map(name => ({ ...options, name })),
       mqtt: () => ({ sessions: { held: { loaded: new Map() } } }),
-      ...{ nodeId: 'a', keys: coordinationKeys('test'), clock, random: new SeededRandom(1) },
+      nodeId: 'a',
+      keys: coordinationKeys('test'),
+      clock,
+      random: new SeededRandom(1),
       logger: { error: (_message: string, fields: LogFields) => void errors.push(fields) },
       store: new SimCoordinationService(clock).connect(),
       transport: { addPeerListener: () => undefined },

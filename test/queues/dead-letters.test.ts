@@ -74,8 +74,10 @@ describe('dead letters of durable queues', function () {
     const letters = await connect('$queue/a-dead')
     for (const reason of ['rejected', 'attempts-max'])
       assert.deepEqual(propertiesOf(await take(letters)), {
-        ...{ own: 'kept', attempt: '1' },
-        ...{ 'dead-letter-source': 'a', 'dead-letter-reason': reason },
+        own: 'kept',
+        attempt: '1',
+        'dead-letter-source': 'a',
+        'dead-letter-reason': reason,
       })
   })
 
@@ -193,8 +195,13 @@ describe('a message that is moved out of a partition replaced by a resize', () =
     encodeUserProperty('dead-letter-redrive', 'q routed'),
   ])
   const publication = {
-    ...{ topic: '$queue/q/x', payload: Buffer.from('x'), qos: 1 as const, retain: false },
-    ...{ properties, expiresAtMs: undefined, publisher: '' },
+    topic: '$queue/q/x',
+    payload: Buffer.from('x'),
+    qos: 1 as const,
+    retain: false,
+    properties,
+    expiresAtMs: undefined,
+    publisher: '',
   }
 
   it('is not mistaken for a dead letter or a redriven message if its publisher forged the dead-letter properties', () => {

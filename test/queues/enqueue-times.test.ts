@@ -5,8 +5,13 @@ import { metadataOf, withMetadata } from '../../src/queues/partition/message-met
 
 /** A queued message as stored by a release without enqueue times. */
 const legacy: Publication = {
-  ...{ topic: 't', payload: new Uint8Array(), qos: 1, retain: false },
-  ...{ properties: undefined, expiresAtMs: undefined, publisher: '123,4,1' },
+  topic: 't',
+  payload: new Uint8Array(),
+  qos: 1,
+  retain: false,
+  properties: undefined,
+  expiresAtMs: undefined,
+  publisher: '123,4,1',
 }
 
 describe('enqueue times', () => {

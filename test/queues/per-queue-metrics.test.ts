@@ -30,8 +30,12 @@ describe('The metrics per queue', () => {
       partition('mail', [CONSUMER]),
     ]
     assert.deepEqual(valuesOf('queue_unconsumed', declared, here), {
-      ...{ 'acme:orders': 1, hung: 1 },
-      ...{ empty: 0, log: 0, dead: 0, mail: 0 },
+      'acme:orders': 1,
+      hung: 1,
+      empty: 0,
+      log: 0,
+      dead: 0,
+      mail: 0,
     })
   })
 

@@ -16,8 +16,13 @@ import { defaultOptions, MqttHarness } from '../mqtt/support/mqtt-harness.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 
 const message: Publication = {
-  ...{ topic: 't', payload: new Uint8Array(1), qos: 1, retain: false },
-  ...{ properties: undefined, expiresAtMs: undefined, publisher: '' },
+  topic: 't',
+  payload: new Uint8Array(1),
+  qos: 1,
+  retain: false,
+  properties: undefined,
+  expiresAtMs: undefined,
+  publisher: '',
 }
 
 /** These tests remove no expired message. */
@@ -53,22 +58,24 @@ function openQueue(name: string, options: Partial<QueueDeclaration> = {}) {
   const session = new QueueSession(queueClientId(name), token, true, services as never, declarations as never)
   session.isJournaled = true
   const ports = {
-    ...{ clock, nodeId: 'a', totals: sumCounters([]) },
-    ...{ mayAcknowledge: () => true, transfer: () => Promise.resolve(false) },
-    ...{ declaration: () => declaration, onLost: () => undefined },
+    clock,
+    nodeId: 'a',
+    totals: sumCounters([]),
+    mayAcknowledge: () => true,
+    transfer: () => Promise.resolve(false),
+    declaration: () => declaration,
+    onLost: () => undefined,
   }
   const dispatcher = new QueueDispatcher(session, ports)
   session.open(declaration)
   session.client = dispatcher
   const delivered: Delivery[] = []
   dispatcher.attach({
-    ...{
-      clientId: 'consumer',
-      nodeId: 'a',
-      credit: 10,
-      isConnector: 'connector' in options,
-      canAccept: () => true,
-    },
+    clientId: 'consumer',
+    nodeId: 'a',
+    credit: 10,
+    isConnector: 'connector' in options,
+    canAccept: () => true,
     deliver: delivery => delivered.push(delivery) > 0,
   })
   const commit = (): Promise<void> => {
@@ -141,7 +148,10 @@ describe('QueueSession', () => {
     const { session, dispatcher, commit } = openQueue('jobs', { inflightMax: 2 })
     const received: Delivery[] = []
     const consumer = {
-      ...{ clientId: 'again', nodeId: 'b', credit: 10, canAccept: () => true },
+      clientId: 'again',
+      nodeId: 'b',
+      credit: 10,
+      canAccept: () => true,
       deliver: (delivery: Delivery) => received.push(delivery) > 0,
     }
     dispatcher.attach(consumer)
@@ -178,8 +188,13 @@ describe('QueueSession', () => {
       declarations as never,
     )
     const publication: Publication = {
-      ...{ topic: 't', payload: new Uint8Array(10_000), qos: 1, retain: false },
-      ...{ properties: undefined, expiresAtMs: undefined, publisher: '' },
+      topic: 't',
+      payload: new Uint8Array(10_000),
+      qos: 1,
+      retain: false,
+      properties: undefined,
+      expiresAtMs: undefined,
+      publisher: '',
     }
     for (let position = 0; position < 5; position++)
       session.addTail({ position, publication, qos: 1, retain: false, subscriptionIdentifiers: [] })

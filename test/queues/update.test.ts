@@ -63,8 +63,15 @@ describe('updating a durable queue on two real nodes', function () {
     assert.equal(code, 0, stderr)
     const { status, ...options } = JSON.parse(stdout) as QueueView
     assert.deepEqual(options, {
-      ...{ name: 'a', filters: ['a/2', 'a/3'], maxBytes: 2 ** 31, ackTimeoutMs: 300_000 },
-      ...{ partitions: 2, attemptsMax: 3, inflightMax: 10, ordered: false, ackTopics: false },
+      name: 'a',
+      filters: ['a/2', 'a/3'],
+      maxBytes: 2 ** 31,
+      ackTimeoutMs: 300_000,
+      partitions: 2,
+      attemptsMax: 3,
+      inflightMax: 10,
+      ordered: false,
+      ackTopics: false,
     })
     assert.deepEqual(
       status?.partitions.map(({ revision }) => revision),

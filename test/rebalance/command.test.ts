@@ -29,7 +29,10 @@ describe('grapevine rebalance', function () {
       runCli(['rebalance', '--admin', empty.adminUrl, ...args])
     const connect = (clientId: string): Promise<MqttClient> =>
       mqtt.connectAsync(`mqtt://127.0.0.1:${full.mqttPort}`, {
-        ...{ clientId, protocolVersion: 5, clean: false, reconnectPeriod: 50 },
+        clientId,
+        protocolVersion: 5,
+        clean: false,
+        reconnectPeriod: 50,
         properties: { sessionExpiryInterval: 600 },
       })
 
@@ -38,8 +41,12 @@ describe('grapevine rebalance', function () {
       etcd = await startPrivateEtcd()
       const start = (nodeId: string, workers: string): BrokerProcess =>
         BrokerProcess.withFlags(join(directory, nodeId), {
-          ...{ 'node.id': nodeId, 'node.workers': workers, 'mesh.host': '127.0.0.1', 'mesh.port': '0' },
-          ...{ 'coordination.store': 'etcd', 'coordination.etcd.endpoints': etcd.url },
+          'node.id': nodeId,
+          'node.workers': workers,
+          'mesh.host': '127.0.0.1',
+          'mesh.port': '0',
+          'coordination.store': 'etcd',
+          'coordination.etcd.endpoints': etcd.url,
           // A busy test machine must not expire a lease.
           'coordination.leaseTtlMs': '30000',
           'mqtt.onUnavailable': 'refuse',

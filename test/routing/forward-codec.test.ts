@@ -52,8 +52,13 @@ describe('the forward codec', () => {
 
   it('carries the publisher key by which a sticky shared subscription selects a member, if the message has one', () => {
     const message = {
-      ...({ topic: 't', payload: new Uint8Array(3), qos: 0, retain: false, properties: undefined } as const),
-      ...{ expiresAtMs: undefined, publisher: 'someone' },
+      topic: 't',
+      payload: new Uint8Array(3),
+      qos: 0 as const,
+      retain: false,
+      properties: undefined,
+      expiresAtMs: undefined,
+      publisher: 'someone',
     }
     for (const target of [
       { group: 'g', filter: 't' },
@@ -73,8 +78,13 @@ describe('the forward codec', () => {
 
   it('round-trips which members of a shared subscription may take a message, in a form that keeps the publisher key readable by older versions', () => {
     const message = {
-      ...({ topic: 't', payload: new Uint8Array(3), qos: 0, retain: false, properties: undefined } as const),
-      ...{ expiresAtMs: undefined, publisher: 'someone' },
+      topic: 't',
+      payload: new Uint8Array(3),
+      qos: 0 as const,
+      retain: false,
+      properties: undefined,
+      expiresAtMs: undefined,
+      publisher: 'someone',
     }
     for (const among of [eligibility.ready, eligibility.connected, eligibility.keeping]) {
       const target = { group: 'g', filter: 't~9', among }
@@ -91,8 +101,15 @@ describe('the forward codec', () => {
 
   it('round-trips the longest group names, with the publisher key 0 if the real one does not fit', () => {
     const message = {
-      ...({ topic: 't', payload: Buffer.from('p'), qos: 0, retain: false, properties: undefined } as const),
-      ...{ expiresAtMs: undefined, publisher: 'someone', publisherKey: 0xffff_ffff, isBacklog: true },
+      topic: 't',
+      payload: Buffer.from('p'),
+      qos: 0 as const,
+      retain: false,
+      properties: undefined,
+      expiresAtMs: undefined,
+      publisher: 'someone',
+      publisherKey: 0xffff_ffff,
+      isBacklog: true,
     }
     const keys = [65_523, 65_524, 65_526].map(length => {
       const target = { group: 'g'.repeat(length), filter: 't', among: eligibility.ready }

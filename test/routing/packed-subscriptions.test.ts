@@ -15,14 +15,12 @@ function subscriberNamed(clientId: string): LocalDelivery {
 
 function subscriptionOf(subscriber: LocalDelivery, filter: string, options = 1): LocalSubscription {
   return {
-    ...{
-      filter,
-      group: undefined,
-      subscriber,
-      fromPosition: undefined,
-      routedFromMs: undefined,
-      isRetainedPending: false,
-    },
+    filter,
+    group: undefined,
+    subscriber,
+    fromPosition: undefined,
+    routedFromMs: undefined,
+    isRetainedPending: false,
     qos: (options % 3) as 0 | 1 | 2,
     noLocal: (options & 4) !== 0,
     retainAsPublished: (options & 8) !== 0,

@@ -6,8 +6,13 @@ import type { LocalDelivery, LocalSubscription } from '../../core/ports/routing.
 import type { Publication } from '../../core/publication.ts'
 
 const publication: Publication = {
-  ...{ topic: 'a/b', payload: new Uint8Array(0), qos: 1, retain: false },
-  ...{ properties: undefined, expiresAtMs: undefined, publisher: '' },
+  topic: 'a/b',
+  payload: new Uint8Array(0),
+  qos: 1,
+  retain: false,
+  properties: undefined,
+  expiresAtMs: undefined,
+  publisher: '',
 }
 
 describe('routes to the partitions of a durable queue', () => {
@@ -34,7 +39,10 @@ describe('routes to the partitions of a durable queue', () => {
     const index = new TrieLocalIndex()
     const subscribe = (clientId: string, partitionRoute?: string): LocalSubscription => {
       const subscriber: LocalDelivery = {
-        ...{ clientId, partitionRoute, isConnected: true, canTakeShared: true },
+        clientId,
+        partitionRoute,
+        isConnected: true,
+        canTakeShared: true,
         hasRoomFor: () => true,
         deliver: () => undefined,
       }

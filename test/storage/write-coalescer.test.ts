@@ -3,7 +3,9 @@ import type { StoreOperation } from '../../core/ports/storage/store.ts'
 import { WriteCoalescer } from '../../src/storage/write-coalescer.ts'
 
 const put = (key: string, byte = 0, isNew = false): StoreOperation => ({
-  ...{ type: 'put', key, value: Uint8Array.of(byte) },
+  type: 'put',
+  key,
+  value: Uint8Array.of(byte),
   isNew,
 })
 const del = (key: string): StoreOperation => ({ type: 'del', key })

@@ -208,8 +208,11 @@ export class MigrationNode {
     this.transfer = new SessionTransfer(
       {
         ...context,
-        ...{ ownIncarnation, isActive: () => this.isAlive, onHandedOver: () => undefined },
-        ...{ lastJoin: () => ({ epoch: 1, revision: 0 }), hasSeen: () => true },
+        ownIncarnation,
+        isActive: () => this.isAlive,
+        onHandedOver: () => undefined,
+        lastJoin: () => ({ epoch: 1, revision: 0 }),
+        hasSeen: () => true,
       },
       owned,
       this.broker.sessions,
@@ -224,7 +227,9 @@ export class MigrationNode {
     this.handoff = new SessionHandoff(handoff, this.transfer)
     this.handoffOwner = new HandoffOwner({ ...handoff, transfer: this.transfer, owned, held })
     this.claims = new SessionClaims({
-      ...{ ...context, owned, held },
+      ...context,
+      owned,
+      held,
       presence: this.presence,
       membership: {
         isLive: (node, incarnation) => cluster.nodes.get(node)?.incarnation === incarnation,

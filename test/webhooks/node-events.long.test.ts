@@ -38,7 +38,10 @@ describe('node events of three processes with etcd and default replication', fun
     const local = { host: '127.0.0.1', port: 0 }
     const events = ['node.joined', 'node.left']
     const config = {
-      ...{ node: { id, dataDir: join(directory, id) }, mqtt: local, mesh: local, admin: local },
+      node: { id, dataDir: join(directory, id) },
+      mqtt: local,
+      mesh: local,
+      admin: local,
       // With replication, `leaseTtlMs` is the time that a paused node has to return before failover. It must suffice on a slow machine.
       coordination: { store: 'etcd', etcd: { endpoints: [etcd.url] }, leaseTtlMs: 30_000 },
       auth: { anonymous: true },

@@ -24,8 +24,11 @@ describe('webhooks', function () {
     const webhooks = [
       { name: 'crm', url: crm.url, secret: SECRET, events: [...webhookEvents] },
       {
-        ...{ name: 'alarms', url: alarms.url, secret: 'just some words' + '!' },
-        ...{ events: ['message.published'], topics: ['alarm/+/state', 'exact'] },
+        name: 'alarms',
+        url: alarms.url,
+        secret: 'just some words' + '!',
+        events: ['message.published'],
+        topics: ['alarm/+/state', 'exact'],
       },
     ]
     mesh = await RealMesh.start({
@@ -90,8 +93,14 @@ describe('webhooks', function () {
       ...connected
     } = await awaitEvent(crm, { event: 'client.connected', nodeId: 'node-1' })
     assert.deepEqual(connected, {
-      ...{ event: 'client.connected', nodeId: 'node-1', clientId: 'roamer', username: 'ann' },
-      ...{ protocolVersion: 5, sessionPresent: true, keepAliveSeconds: 60, expirySeconds: 600 },
+      event: 'client.connected',
+      nodeId: 'node-1',
+      clientId: 'roamer',
+      username: 'ann',
+      protocolVersion: 5,
+      sessionPresent: true,
+      keepAliveSeconds: 60,
+      expirySeconds: 600,
     })
     assert.equal((await awaitEvent(crm, { event: 'client.taken-over' })).nodeId, 'node-0')
     assert.equal((await awaitEvent(crm, { topic: 'site/1' }))['payload'], 'grün')

@@ -30,9 +30,15 @@ describe('real workers that share a retained index', function () {
 
   function start(id: string, workers: number): Promise<BrokerProcess> {
     const node = BrokerProcess.withFlags(join(directory, id), {
-      ...{ 'node.id': id, 'node.workers': String(workers), 'mesh.host': '127.0.0.1', 'mesh.port': '0' },
-      ...{ 'coordination.store': 'etcd', 'coordination.etcd.endpoints': etcd.url, ...strictBarrierFlags },
-      ...{ 'retained.sharedIndexMessagesMin': '100', 'sessions.replicationFactor': '1' },
+      'node.id': id,
+      'node.workers': String(workers),
+      'mesh.host': '127.0.0.1',
+      'mesh.port': '0',
+      'coordination.store': 'etcd',
+      'coordination.etcd.endpoints': etcd.url,
+      ...strictBarrierFlags,
+      'retained.sharedIndexMessagesMin': '100',
+      'sessions.replicationFactor': '1',
     })
     nodes.push(node)
     return node.untilReady()

@@ -161,9 +161,25 @@ function partitionViewOf(status: ConnectorStatus): ConnectorPartitionView {
   const { state, inflight, failures, imported, importsDropped, lastError = null, queue } = status
   const { name, partition, nodeId, revision, isRouted, messages, bytes, parked, dropped, expired } = queue
   return {
-    ...{ name, partition, nodeId, revision, state, isRouted, lastError },
-    ...{ messages, bytes, inflight, parked, oldestMs: queue.oldestMs ?? null },
-    ...{ sent: queue.done, rejected: queue.refused, failures, dropped, expired, imported, importsDropped },
+    name,
+    partition,
+    nodeId,
+    revision,
+    state,
+    isRouted,
+    lastError,
+    messages,
+    bytes,
+    inflight,
+    parked,
+    oldestMs: queue.oldestMs ?? null,
+    sent: queue.done,
+    rejected: queue.refused,
+    failures,
+    dropped,
+    expired,
+    imported,
+    importsDropped,
   }
 }
 

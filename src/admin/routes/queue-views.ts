@@ -91,8 +91,18 @@ export function viewOf(
   const status = statuses.get(name)
   const hasAllPartitions = status?.partitions.length === partsOf(declaration).length
   return {
-    ...{ name, filters: [...filters], maxBytes, maxAgeMs, inflightMax, ackTimeoutMs, attemptsMax },
-    ...{ deliveriesMax, deadLetters, ordered, ackTopics, partitions },
+    name,
+    filters: [...filters],
+    maxBytes,
+    maxAgeMs,
+    inflightMax,
+    ackTimeoutMs,
+    attemptsMax,
+    deliveriesMax,
+    deadLetters,
+    ordered,
+    ackTopics,
+    partitions,
     ...(declaration.maxBytes === undefined && { sharesDisk: true }),
     ...(declaration.usage && { usage: declaration.usage }),
     ...(declaration.connector && { isConnector: true }),

@@ -28,7 +28,10 @@ export function addTopicRoutes(api: AdminApi, { source, routing, topics }: NodeP
       publisher: publisher === '' ? null : publisher.slice(0, limits.sampledTopicLengthMax),
       ...payloadView(rest.topic === query.topic ? head : head.subarray(0, PREVIEW_BYTES), bytes, caller),
     })),
-    ...{ more: samples.hasMore, skipped: samples.hasSkipped, unresponsive: [], outdated: [] },
+    more: samples.hasMore,
+    skipped: samples.hasSkipped,
+    unresponsive: [],
+    outdated: [],
   })
   api.serve(topicOps, {
     here(query, { caller }) {

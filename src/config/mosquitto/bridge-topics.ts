@@ -42,8 +42,11 @@ function parseTopic(at: Directive, note: Note): Topic {
   if (!/^[012]$/.test(qos)) throw new Error(`line ${at.line}: expected QoS 0, 1 or 2`)
   if (qos === '2') note(at, 'QoS 2 becomes QoS 1')
   return {
-    ...{ filter, direction: direction.toLowerCase(), qos: qos === '0' ? 0 : 1 },
-    ...{ localPrefix: localPrefix || undefined, remotePrefix: remotePrefix || undefined },
+    filter,
+    direction: direction.toLowerCase(),
+    qos: qos === '0' ? 0 : 1,
+    localPrefix: localPrefix || undefined,
+    remotePrefix: remotePrefix || undefined,
   }
 }
 

@@ -90,8 +90,13 @@ export class Bridge implements ConnectorDriver {
     }
     const importer = this.#createImporter(isPaused => client?.setPaused(isPaused), lose)
     const retained = new RetainedReconciliation({
-      ...{ definition: this.#definition, context: this.#context, topics: this.#topics, importer },
-      ...{ ledger: this.#ledger, subscriptions: this.#subscriptions, stateTopic: this.#notifier?.topic },
+      definition: this.#definition,
+      context: this.#context,
+      topics: this.#topics,
+      importer,
+      ledger: this.#ledger,
+      subscriptions: this.#subscriptions,
+      stateTopic: this.#notifier?.topic,
     })
     let primaryChecks: Timer | undefined
     const close = (): void => {
@@ -178,7 +183,9 @@ export class Bridge implements ConnectorDriver {
     const { protocolVersion, packetBytesMax, sessionExpiryInterval } = this.#definition
     const offers = this.#offers
     const options: SessionOptions = {
-      ...{ clientId: this.#clientId, packetBytesMax, isBridge: offers.bridgeFlag },
+      clientId: this.#clientId,
+      packetBytesMax,
+      isBridge: offers.bridgeFlag,
       version: protocolVersion === '5' ? 5 : 4,
       sessionExpirySeconds: this.#topics.inbound.length === 0 ? 0 : sessionExpiryInterval,
       will: hasWill ? this.#notifier?.will(offers.willQos, offers.willRetain) : undefined,

@@ -56,7 +56,9 @@ export class LinkSender implements ConnectorDriver {
       this.#remote.connect(
         url,
         {
-          ...{ version: 5, clientId: `grapevine-link-${cluster}`, sessionExpirySeconds: 0 },
+          version: 5,
+          clientId: `grapevine-link-${cluster}`,
+          sessionExpirySeconds: 0,
           userProperties: { [LINK_PROPERTY]: greeting(cluster, name) },
         },
         {

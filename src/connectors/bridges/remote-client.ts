@@ -137,12 +137,18 @@ export class RemoteClient {
     })
     const { version, clientId, username, password, sessionExpirySeconds, userProperties } = options
     const properties = {
-      ...{ sessionExpiryInterval: sessionExpirySeconds, receiveMaximum: options.inflightMax },
+      sessionExpiryInterval: sessionExpirySeconds,
+      receiveMaximum: options.inflightMax,
       ...(userProperties && { userProperties }),
     }
     this.#send({
-      ...{ cmd: 'connect', protocolVersion: version, clientId, keepalive: options.keepAliveSeconds },
-      ...{ clean: sessionExpirySeconds === 0, bridgeMode: version === 4 && options.isBridge === true },
+      cmd: 'connect',
+      protocolVersion: version,
+      clientId,
+      keepalive: options.keepAliveSeconds,
+      clean: sessionExpirySeconds === 0,
+      // The types of mqtt-packet lack this option.
+      ...(version === 4 && options.isBridge === true && { bridgeMode: true }),
       ...(username !== undefined && { username }),
       ...(password !== undefined && { password: Buffer.from(password) }),
       ...(version === 5 && { properties }),

@@ -267,9 +267,17 @@ export class PoisonIsolation {
 
   #add(entry: Entry): Suspect {
     const suspect: Suspect = {
-      ...{ entry, key: keyOf(entry.delivery.publication), sinceMs: this.#clock.now(), dueMs: 0 },
-      ...{ failures: 0, strikes: 0, confirmations: 0, crashes: 0, isChecked: false },
-      ...{ acceptedCount: this.#acceptedCount, turn: 0 },
+      entry,
+      key: keyOf(entry.delivery.publication),
+      sinceMs: this.#clock.now(),
+      dueMs: 0,
+      failures: 0,
+      strikes: 0,
+      confirmations: 0,
+      crashes: 0,
+      isChecked: false,
+      acceptedCount: this.#acceptedCount,
+      turn: 0,
     }
     const index = this.#suspects.findLastIndex(other => other.entry.sequence < entry.sequence)
     this.#suspects.splice(index + 1, 0, suspect)

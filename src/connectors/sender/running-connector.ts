@@ -83,7 +83,9 @@ export class RunningConnector {
       { timeoutMs, publishesPerSecond: rate && rate / count },
     )
     this.#consumer = {
-      ...{ clientId: `connector ${definition.name}`, nodeId: context.nodeId, credit: SENDER_MESSAGES_MAX },
+      clientId: `connector ${definition.name}`,
+      nodeId: context.nodeId,
+      credit: SENDER_MESSAGES_MAX,
       isConnector: true,
       canAccept: () => this.sender.hasRoom,
       deliver: delivery => {

@@ -94,12 +94,16 @@ export class Sender {
     this.#failureLog = new ThrottledLog(clock, (error, count) => {
       this.#isFailureLogged = true
       logger.warn('connector cannot send; its messages stay queued and are retried', {
-        ...{ event: 'connector.failing', error, count },
+        event: 'connector.failing',
+        error,
+        count,
       })
     })
     this.#rejectionLog = new ThrottledLog(clock, (error, count) =>
       logger.warn('the destination of a connector rejected messages permanently', {
-        ...{ event: 'connector.rejected', error, count },
+        event: 'connector.rejected',
+        error,
+        count,
       }),
     )
     this.#sweepTimer = clock.repeat(SWEEP_MS, () => {

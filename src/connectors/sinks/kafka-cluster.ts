@@ -46,7 +46,8 @@ export class KafkaCluster {
     this.#clock = clock
     const pool = (requestTimeout: number): kafka.ConnectionPool =>
       new kafka.ConnectionPool(clientId, {
-        ...{ connectTimeout: Math.ceil(timeoutMs / 3), requestTimeout },
+        connectTimeout: Math.ceil(timeoutMs / 3),
+        requestTimeout,
         ...(tls && { tls }),
         ...(sasl && { sasl }),
       })

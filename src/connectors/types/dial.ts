@@ -14,7 +14,10 @@ export const dial: Dial = async (url, { tls = {}, timeoutMs }, context) => {
     const { alpn, serverName = isIP(host) === 0 ? host : undefined } = tls
     const socket = isTls
       ? connectTls({
-          ...{ host, port: Number(port || 8883), ...pems, servername: serverName },
+          host,
+          port: Number(port || 8883),
+          ...pems,
+          servername: serverName,
           ALPNProtocols: alpn === undefined ? undefined : [alpn],
         })
       : connectTcp({ host, port: Number(port || 1883) })

@@ -75,6 +75,7 @@ export class ClientConnection
   silenceMaxMs = 0
   /** True from the node's suspension until it has resumed and dropped the sessions that it lost meanwhile. */
   isSuspended = false
+  /** True if nothing refers to the last chunk of input any more, so that the stream can free it (`ByteStreamListener`). */
   hasCopied = false
   lastReceivedAtMs: number
   /** How long the client has had deliveries without acknowledging any, as sampled by `ConnectionWatch`. */

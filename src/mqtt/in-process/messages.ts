@@ -79,9 +79,17 @@ function emptyPacketWith(properties: MessageProperties): Buffer {
   const { payloadFormatIndicator, messageExpiryInterval, contentType, responseTopic } = properties
   const { correlationData, userProperties } = properties
   const packet = {
-    ...{ cmd: 'publish', topic: 't', payload: '', qos: 0, retain: false, dup: false },
+    cmd: 'publish',
+    topic: 't',
+    payload: '',
+    qos: 0,
+    retain: false,
+    dup: false,
     properties: {
-      ...{ payloadFormatIndicator, messageExpiryInterval, contentType, responseTopic },
+      payloadFormatIndicator,
+      messageExpiryInterval,
+      contentType,
+      responseTopic,
       correlationData: correlationData instanceof Uint8Array ? asBuffer(correlationData) : correlationData,
       // mqtt-packet returns an empty buffer instead of a packet if the set of user properties is empty, so the field is left out.
       userProperties: Object.values(userProperties ?? {}).flat().length === 0 ? undefined : userProperties,

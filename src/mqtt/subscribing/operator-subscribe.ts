@@ -75,7 +75,11 @@ function subscriberOf(
   // A session does not store its protocol version, so an offline one gets nothing that needs MQTT 5.
   const { remote = '', version = 4, isBridge = false } = connection ?? {}
   return {
-    ...{ clientId, username: rights.username, remote, version, isBridge },
+    clientId,
+    username: rights.username,
+    remote,
+    version,
+    isBridge,
     tenant: services.access.policy.rules?.tenants && tenantOfClientId(clientId),
     // The operator must learn that a subscription would receive nothing.
     services: { ...services, options: { ...services.options, refuseUnreadable: true } },

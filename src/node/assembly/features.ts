@@ -67,7 +67,9 @@ export function assembleFeatures(ports: BrokerPorts, options: BrokerOptions, par
 function delayPorts({ context, coordinator, clockSync, mqtt, bans }: CoreParts): DelayPorts {
   const { nodeId, clock, logger } = context
   return {
-    ...{ nodeId, clock, logger },
+    nodeId,
+    clock,
+    logger,
     mayPublish: () => coordinator.mayAcknowledge() && clockSync.whenSynchronized() === undefined,
     publish: (message, backpressure) =>
       mqtt.publications.publishAndWait(message, { source: sources.delayed, backpressure }),

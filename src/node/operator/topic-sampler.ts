@@ -64,7 +64,11 @@ export class TopicSampler implements TopicSampling {
       if (topic.length > limits.sampledTopicLengthMax || !levelsMatch(levels, topic.split('/'))) continue
       if (topics.length === limit) return truncated
       topics.push({
-        ...{ topic, qos, count: 0, publisher: '', retain: true },
+        topic,
+        qos,
+        count: 0,
+        publisher: '',
+        retain: true,
         atMs: stamp && wallMsOf(stamp.time),
         bytes: payloadBytesOf(found as RetainedEntry),
         head: wholeOf(found)?.payload.subarray(0, limits.shownPayloadBytesMax) ?? NO_PAYLOAD,

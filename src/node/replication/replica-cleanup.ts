@@ -162,7 +162,8 @@ async function removeLostReplicas(context: ReplicaCleanupContext): Promise<void>
     if (record.replicas.some(({ name }) => name === held?.name)) continue
     const { promotedReplica, ...rest } = record
     const next = {
-      ...{ ...rest, nonce: newNonce(random) },
+      ...rest,
+      nonce: newNonce(random),
       ...(promotedReplica === nodeId ? {} : { promotedReplica }),
       replicas: record.replicas.filter(replica => replica.nodeId !== nodeId),
     }

@@ -396,7 +396,11 @@ class RemoteConsumer implements QueueConsumer {
   deliver({ queueId, position, attempt, offsetUs, needsTopicAck, isLast, publication }: Delivery): boolean {
     return this.#ports.links.send(this.nodeId, {
       type: 'give',
-      ...{ attachmentId: this.attachmentId, queueId, position, attempt, offsetUs },
+      attachmentId: this.attachmentId,
+      queueId,
+      position,
+      attempt,
+      offsetUs,
       isToBeSaid: needsTopicAck,
       isLast: isLast === true ? true : undefined,
       publication: shifted(publication, -this.#ports.timeline.now()),

@@ -79,7 +79,10 @@ function mover(
   let settled = 0
   let moved = 0
   const consumer: QueueConsumer = {
-    ...{ clientId, nodeId: connector.nodeId, credit: CREDIT, canAccept: () => received < count },
+    clientId,
+    nodeId: connector.nodeId,
+    credit: CREDIT,
+    canAccept: () => received < count,
     deliver: message => {
       // Decline messages beyond `count`: they may be ones that were just moved and have been dead-lettered again.
       if (received >= count) return false

@@ -71,7 +71,10 @@ export class StreamAttachment implements QueueAttachment {
     const added = parts.filter(({ id }) => !this.#partitions.has(id))
     for (const { id } of added)
       this.#partitions.set(id, {
-        ...{ attachment: undefined, start: { sinceMs: this.#resolvedMs }, buffer: [], isCaughtUp: false },
+        attachment: undefined,
+        start: { sinceMs: this.#resolvedMs },
+        buffer: [],
+        isCaughtUp: false,
         watermarkUs: Math.round(this.#resolvedMs * 1000),
         awaitedUntilMs: this.#ports.clock.now() + PARTITION_WAIT_MS,
       })
@@ -113,7 +116,10 @@ export class StreamAttachment implements QueueAttachment {
         ? { sinceMs: this.#sinceMs }
         : partition.start
     return {
-      ...{ clientId, nodeId, credit, canAccept: () => true },
+      clientId,
+      nodeId,
+      credit,
+      canAccept: () => true,
       get start() {
         return startNow()
       },

@@ -71,7 +71,11 @@ export function queuedCopyOf({
   publisher,
 }: Publication): Publication {
   return {
-    ...{ topic, retain, expiresAtMs, publisher, qos: 1 },
+    topic,
+    retain,
+    expiresAtMs,
+    publisher,
+    qos: 1,
     // `slice` would return another view if these are Buffers.
     payload: new Uint8Array(payload),
     properties: properties && new Uint8Array(properties),

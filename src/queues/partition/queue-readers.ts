@@ -51,8 +51,14 @@ export class QueueReaders {
 
   add(consumer: QueueConsumer, start: StreamStart): void {
     const reader: Reader = {
-      ...{ consumer, position: 0, sinceUs: undefined, isFailureLogged: false },
-      ...{ unacknowledgedCount: 0, isReading: false, isCreditRequested: false, caughtUpMs: -Infinity },
+      consumer,
+      position: 0,
+      sinceUs: undefined,
+      isFailureLogged: false,
+      unacknowledgedCount: 0,
+      isReading: false,
+      isCreditRequested: false,
+      caughtUpMs: -Infinity,
     }
     if ('sinceMs' in start) {
       const sinceUs = Math.round(start.sinceMs * 1000)

@@ -125,8 +125,11 @@ export class OwnedQueues {
     const declaration = queues.parts.get(name)
     if (open === undefined || declaration === undefined) return undefined
     return {
-      ...{ name: queueOfPartition(name), partition: declaration.part?.label, nodeId },
-      ...{ isRouted: open.isRouted, revision: open.declaration.revision ?? 0 },
+      name: queueOfPartition(name),
+      partition: declaration.part?.label,
+      nodeId,
+      isRouted: open.isRouted,
+      revision: open.declaration.revision ?? 0,
       ...open.dispatcher.monitor.status(),
     }
   }

@@ -159,8 +159,13 @@ export class QueueResizer {
 
   #sendMarker({ name }: QueueDeclaration): void {
     this.#ports.mqtt.publications.publish({
-      ...{ topic: resizeMarkerTopic(name), payload: new Uint8Array(0), qos: 1, retain: false },
-      ...{ properties: undefined, expiresAtMs: undefined, publisher: '' },
+      topic: resizeMarkerTopic(name),
+      payload: new Uint8Array(0),
+      qos: 1,
+      retain: false,
+      properties: undefined,
+      expiresAtMs: undefined,
+      publisher: '',
     })
   }
 

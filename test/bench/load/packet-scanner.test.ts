@@ -47,7 +47,11 @@ function expectedPackets(protocolVersion: 4 | 5): fc.Arbitrary<[Buffer, unknown[
     })
     .map(({ qos, id, topic, publisher, sequence, sentAt, userProperty }): [Buffer, unknown[]] => [
       generate({
-        ...{ cmd: 'publish', topic, qos, dup: false, retain: false },
+        cmd: 'publish',
+        topic,
+        qos,
+        dup: false,
+        retain: false,
         payload: stamped(publisher, sequence, sentAt),
         ...(qos === 0 ? {} : { messageId: id }),
         ...(protocolVersion === 5 ? { properties: { userProperties: { key: userProperty } } } : {}),
@@ -96,7 +100,11 @@ describe('PacketScanner', () => {
     const sink = new RecordingSink()
     const scanner = new PacketScanner(sink, payloadBytes)
     const bytes = mqttPacket.generate({
-      ...{ cmd: 'publish', topic: 't', qos: 0, dup: false, retain: false },
+      cmd: 'publish',
+      topic: 't',
+      qos: 0,
+      dup: false,
+      retain: false,
       payload: stamped(1, 2, 3),
     })
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)

@@ -20,7 +20,13 @@ function setUp(qos: 0 | 1 | 2, window: number, ledger: Ledger = new SequenceLedg
   const options = { version: 4, topic: 't', qos, payloadBytes: 16, publisher: 0, capacity: window } as const
   const batch = new PublishBatch(options)
   const publisher = new Publisher({
-    ...{ index: 0, qos, batch, ledger, copies: 1, window, wake: () => {} },
+    index: 0,
+    qos,
+    batch,
+    ledger,
+    copies: 1,
+    window,
+    wake: () => {},
     connection: connection as unknown as LoadConnection,
   })
   const sentTimes = () =>

@@ -4,7 +4,10 @@ import { judgeBudget } from '../../../bench/report/budget-verdict.ts'
 import type { Budget, Scenario } from '../../../bench/scenarios/scenario.ts'
 
 const scenario: Scenario = {
-  ...{ id: 's', title: 'S', description: '', against: 'brokers' },
+  id: 's',
+  title: 'S',
+  description: '',
+  against: 'brokers',
   metrics: [{ key: 'rate', title: 'rate', unit: '/s', better: 'higher' }],
   measure: async () => ({ metrics: {} }),
 }
@@ -16,7 +19,12 @@ function result(
 ): ContestantResult {
   const label = role === 'subject' ? 'grapevine' : 'mosquitto'
   return {
-    ...{ label, broker: label, role, status: 'ok', runs: [], ratios: {} },
+    label,
+    broker: label,
+    role,
+    status: 'ok',
+    runs: [],
+    ratios: {},
     median: { rate },
     loadBound: false,
     ...changes,

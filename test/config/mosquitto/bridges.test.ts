@@ -16,9 +16,17 @@ describe('bridges converted from a mosquitto.conf', () => {
     const { connectors } = await convert('connection up|address cloud ::1:1884|topic a/#')
     assert.deepEqual(connectors, [
       {
-        ...{ name: 'up', type: 'mqtt', urls: ['mqtt://cloud:1883', 'mqtt://[::1]:1884'] },
-        ...{ clientId: `${hostname()}.up`, protocolVersion: '3.1.1', bridgeFlag: true, keepAlive: 60 },
-        ...{ preferFirstUrl: true, relay: true, queueWhileOffline: 'qos1', notifications: {} },
+        name: 'up',
+        type: 'mqtt',
+        urls: ['mqtt://cloud:1883', 'mqtt://[::1]:1884'],
+        clientId: `${hostname()}.up`,
+        protocolVersion: '3.1.1',
+        bridgeFlag: true,
+        keepAlive: 60,
+        preferFirstUrl: true,
+        relay: true,
+        queueWhileOffline: 'qos1',
+        notifications: {},
         topics: [{ filter: 'a/#', direction: 'out', qos: 0 }],
       },
     ])
@@ -37,9 +45,17 @@ describe('bridges converted from a mosquitto.conf', () => {
     )
     assert.deepEqual(connectors, [
       {
-        ...{ name: 'aws-iot', type: 'mqtt', urls: ['mqtts://iot.example:8883'], protocolVersion: '5' },
-        ...{ clientId: 'plant-7', keepAlive: 60, sessionExpiryInterval: 0, forwardRetain: false },
-        ...{ packetBytesMax: 131_072, relay: true, queueWhileOffline: 'none' },
+        name: 'aws-iot',
+        type: 'mqtt',
+        urls: ['mqtts://iot.example:8883'],
+        protocolVersion: '5',
+        clientId: 'plant-7',
+        keepAlive: 60,
+        sessionExpiryInterval: 0,
+        forwardRetain: false,
+        packetBytesMax: 131_072,
+        relay: true,
+        queueWhileOffline: 'none',
         tls: {
           caFile: 'aws-iot.ca.pem',
           certFile: 'aws-iot.cert.pem',

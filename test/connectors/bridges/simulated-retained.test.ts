@@ -178,8 +178,12 @@ describe('retained values of a bridge in a simulated cluster', () => {
     await start({}, VERSIONS['MQTT 3.1.1'])
     const backup = await regions.add('backup')
     await plant.apply({
-      ...{ name: 'up', type: 'mqtt', urls: [...cloud.urls, ...backup.urls], preferFirstUrl: true },
-      ...{ topics: [{ filter: 'fleet/#', direction: 'both' }], ...VERSIONS['MQTT 3.1.1'] },
+      name: 'up',
+      type: 'mqtt',
+      urls: [...cloud.urls, ...backup.urls],
+      preferFirstUrl: true,
+      topics: [{ filter: 'fleet/#', direction: 'both' }],
+      ...VERSIONS['MQTT 3.1.1'],
     })
     for (const topic of ['fleet/a', 'fleet/b']) there.publish(topic, 'old', RETAIN)
     await regions.pass(3)

@@ -277,7 +277,8 @@ describe('A message to $delayed/N/TOPIC', function () {
       const node = await startWithUsers()
       const seen: string[] = []
       node.broker!.mqtt.ingress.hook = {
-        ...{ metrics: [], whenWillsSettled: () => Promise.resolve() },
+        metrics: [],
+        whenWillsSettled: () => Promise.resolve(),
         matches: topic => topic.endsWith('acme/in'),
         call(_origin, message: Publication) {
           seen.push(message.topic)

@@ -20,7 +20,9 @@ export async function startHttpDestinations(): Promise<HttpDestinations> {
   })
   const proxy = await FaultProxy.start(Number(new URL(server.url).port))
   const destinations: HttpDestinations = {
-    ...{ server, window: 1000, admits: () => true },
+    server,
+    window: 1000,
+    admits: () => true,
     refusedMessage: name => ({ topic: `${name}/0`, payload: 'poison' }),
     create: name =>
       Promise.resolve({

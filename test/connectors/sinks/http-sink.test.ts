@@ -23,11 +23,19 @@ describe('HTTP sink', () => {
     const { headers, json, text: body } = server.requests[1] as ServedRequest
     const atMs = 1_700_000_000_123
     assert.deepEqual(json, {
-      ...{ cluster: 'plant', connector: 'out' },
+      cluster: 'plant',
+      connector: 'out',
       messages: [
         {
-          ...{ id: 'awkward', atMs, topic: awkward.topic, payload: 'ACdc/8AA', encoding: 'base64' },
-          ...{ qos: 2, retain: true, clientId: 'NULL', properties: awkwardProperties },
+          id: 'awkward',
+          atMs,
+          topic: awkward.topic,
+          payload: 'ACdc/8AA',
+          encoding: 'base64',
+          qos: 2,
+          retain: true,
+          clientId: 'NULL',
+          properties: awkwardProperties,
         },
         {
           id: 'text',

@@ -17,7 +17,8 @@ export async function startKafkaDestinations(
   }
   proxy.targetPort = Number(server.addresses.proxied.split(':')[1])
   return {
-    ...{ server, window: 1000 },
+    server,
+    window: 1000,
     refusedMessage: name => ({ topic: `${name}/0`, payload: 'x'.repeat(250_000) }),
     async create(name) {
       await server.createTopic(name, 4, { configs: [{ name: 'max.message.bytes', value: '200000' }] })

@@ -21,8 +21,12 @@ export function startKafka(test: Mocha.Context, options?: KafkaOptions): Promise
 /** Reads a topic from its beginning to its current end. */
 export async function recordsOf(server: KafkaServer, topic: string): Promise<KafkaRecord[]> {
   const consumer = new Consumer({
-    ...{ clientId: 'reader', groupId: crypto.randomUUID(), bootstrapBrokers: [server.addresses.plain] },
-    ...{ retries: 30, retryDelay: 500, maxWaitTime: 100 },
+    clientId: 'reader',
+    groupId: crypto.randomUUID(),
+    bootstrapBrokers: [server.addresses.plain],
+    retries: 30,
+    retryDelay: 500,
+    maxWaitTime: 100,
   })
   try {
     const count = await server.countRecords(topic)

@@ -69,7 +69,9 @@ describe('Kafka sink', function () {
     const [timestamp, text] = [1_700_000_000_123n, Buffer.from(awkward.topic).toString('latin1')]
     assert.deepEqual(await recordsOf(server, 'fields'), [
       {
-        ...{ key: awkward.topic, value: awkward.payload, timestamp },
+        key: awkward.topic,
+        value: awkward.payload,
+        timestamp,
         headers: [
           ['mqtt.id', 'awkward'],
           ['mqtt.qos', '2'],

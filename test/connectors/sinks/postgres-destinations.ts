@@ -11,7 +11,8 @@ export async function startPostgresDestinations(): Promise<
   await server.query(`CREATE USER sink PASSWORD 'secret';
     CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'poison'; END $$`)
   return {
-    ...{ server, window: 1000 },
+    server,
+    window: 1000,
     refusedMessage: name => ({ topic: `${name}/0`, payload: 'poison' }),
     async create(name) {
       await server.query(`CREATE TABLE "${name}" (${SINK_COLUMNS}, arrival bigint GENERATED ALWAYS AS IDENTITY);

@@ -14,7 +14,9 @@ const NOBODY = 65_534
 
 function poolerProcess(program: string, file: string, isReady: () => Promise<boolean>): ServerProcess {
   return new ServerProcess([program, file], {
-    ...{ isReady, killSignal: 'SIGKILL', env: { PATH: `${process.env['PATH'] ?? ''}:/usr/sbin` } },
+    isReady,
+    killSignal: 'SIGKILL',
+    env: { PATH: `${process.env['PATH'] ?? ''}:/usr/sbin` },
     ...(process.getuid?.() === 0 && { uid: NOBODY, gid: NOBODY }),
   })
 }

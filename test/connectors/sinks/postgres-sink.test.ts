@@ -55,12 +55,26 @@ describe('PostgreSQL sink', function () {
     const us = String(ENQUEUED_US)
     assert.deepEqual(rows, [
       {
-        ...{ id: 'awkward', us, topic: awkward.topic, payload: awkward.payload, qos: 2, retain: true },
-        ...{ client_id: 'NULL', properties: awkwardProperties, bare: false },
+        id: 'awkward',
+        us,
+        topic: awkward.topic,
+        payload: awkward.payload,
+        qos: 2,
+        retain: true,
+        client_id: 'NULL',
+        properties: awkwardProperties,
+        bare: false,
       },
       {
-        ...{ id: 'empty', us, topic: 't', payload: empty.payload, qos: 0, retain: false },
-        ...{ client_id: null, properties: null, bare: true },
+        id: 'empty',
+        us,
+        topic: 't',
+        payload: empty.payload,
+        qos: 0,
+        retain: false,
+        client_id: null,
+        properties: null,
+        bare: true,
       },
     ])
   })

@@ -18,8 +18,11 @@ export function sinkOpener() {
   ) => {
     const definition = connectorSchema.parse({ name: 'out', filters: ['#'], ...keys })
     const context = {
-      ...{ cluster: 'plant', clock: new SystemClock(), random: new SeededRandom(1) },
-      ...{ logger: silentLogger, isTest },
+      cluster: 'plant',
+      clock: new SystemClock(),
+      random: new SeededRandom(1),
+      logger: silentLogger,
+      isTest,
       readSecret: file => Promise.resolve(secrets[file] ?? ''),
     } satisfies Partial<DriverContext>
     const driver = await connectorTypes
@@ -36,8 +39,16 @@ export const ENQUEUED_US = 1_700_000_000_123_457
 
 export function message(id: string, fields: Partial<ConnectorMessage> = {}): ConnectorMessage {
   return {
-    ...{ id, topic: 't', payload: Buffer.from(id), qos: 1, retain: false, enqueuedUs: ENQUEUED_US },
-    ...{ stamp: undefined, properties: undefined, expiresInMs: undefined, publisher: undefined },
+    id,
+    topic: 't',
+    payload: Buffer.from(id),
+    qos: 1,
+    retain: false,
+    enqueuedUs: ENQUEUED_US,
+    stamp: undefined,
+    properties: undefined,
+    expiresInMs: undefined,
+    publisher: undefined,
     ...fields,
   }
 }
@@ -57,7 +68,10 @@ export const awkwardProperties = {
 
 /** A message whose fields would break careless quoting or decoding. */
 export const awkward = message('awkward', {
-  ...{ topic: AWKWARD, publisher: 'NULL', qos: 2, retain: true },
+  topic: AWKWARD,
+  publisher: 'NULL',
+  qos: 2,
+  retain: true,
   payload: Buffer.from([0, 0x27, 0x5c, 0xff, 0xc0, 0]),
   properties: encodedProperties(),
 })

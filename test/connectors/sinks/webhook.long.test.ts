@@ -40,8 +40,12 @@ describe('an HTTP sink with format: message, on three nodes with workers', funct
     const [port = 0] = await freePorts(1)
     await addNamespaces(a)
     const definition = {
-      ...{ type: 'http', url: `http://127.0.0.1:${port}/hooks/alarm`, filters: ['$tenant/acme/alarms/#'] },
-      ...{ format: 'message', payload: { topic: '${topic}', alarm: '${json}' }, partitions: 6 },
+      type: 'http',
+      url: `http://127.0.0.1:${port}/hooks/alarm`,
+      filters: ['$tenant/acme/alarms/#'],
+      format: 'message',
+      payload: { topic: '${topic}', alarm: '${json}' },
+      partitions: 6,
     }
     await api(a, 'PUT', 'connectors/alarms', { definition })
     const connector = async () => (await api(a, 'GET', 'connectors/alarms')) as unknown as ConnectorView

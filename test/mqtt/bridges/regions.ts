@@ -71,16 +71,16 @@ export class Regions {
       ],
     ])
     const world = new World({
-      ...{
-        seed: this.all.length + 1,
-        nodes,
-        replicationFactor,
-        workers,
-        hasDedicatedWorkers,
-        latency: LAN,
-        isDetailed: false,
-      },
-      ...{ clock: this.clock, cluster: name, gossip: { lost: 0, doubled: 0, delayMs: 1 } },
+      seed: this.all.length + 1,
+      nodes,
+      replicationFactor,
+      workers,
+      hasDedicatedWorkers,
+      latency: LAN,
+      isDetailed: false,
+      clock: this.clock,
+      cluster: name,
+      gossip: { lost: 0, doubled: 0, delayMs: 1 },
     })
     world.connectors = { ...NO_CONNECTORS, types }
     const region = new Region(this, name, world)
@@ -95,7 +95,12 @@ export class Regions {
     for (const region of this.all)
       for (const { name, urls } of this.all.filter(other => other !== region))
         await region.apply({
-          ...{ name, type: 'link', urls, filters: ['fleet/#'], username: region.name, acceptUser: name },
+          name,
+          type: 'link',
+          urls,
+          filters: ['fleet/#'],
+          username: region.name,
+          acceptUser: name,
           ...options,
         })
     await this.pass(2)
@@ -279,8 +284,14 @@ export class Client {
 
   publish(topic: string, payload: string | number, more: Partial<Publication> = {}): void {
     const message: Publication = {
-      ...{ topic, payload: Buffer.from(String(payload)), qos: 1, retain: false },
-      ...{ properties: undefined, expiresAtMs: undefined, publisher: '', ...more },
+      topic,
+      payload: Buffer.from(String(payload)),
+      qos: 1,
+      retain: false,
+      properties: undefined,
+      expiresAtMs: undefined,
+      publisher: '',
+      ...more,
     }
     this.mqtt.publish({
       ...message,
@@ -312,8 +323,12 @@ function streamTo(node: SimNode, up: Hop, down: Hop): ByteStream & { reset(): ()
   if (socket === undefined) throw new Error('ECONNREFUSED')
   const end = (): void => up(() => socket.end(), new Uint8Array(0))
   return {
-    ...{ remote: 'sim:0', pendingBytes: 0, end, destroy: end },
-    ...{ pause: () => socket.setStalled(true), resume: () => socket.setStalled(false) },
+    remote: 'sim:0',
+    pendingBytes: 0,
+    end,
+    destroy: end,
+    pause: () => socket.setStalled(true),
+    resume: () => socket.setStalled(false),
     listen: given => (listener = given),
     /** Closes the broker's end, and returns a function that closes the other. */
     reset() {

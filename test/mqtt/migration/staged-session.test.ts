@@ -8,7 +8,10 @@ describe('A staged session (stored by its new owner before the migration is comm
     const stored: StoredSession = {
       session: { clientId: 'a', token, expiryIntervalSeconds: 60, disconnectedAtMs: 0 },
       queue: Array.from({ length: 500_000 }, (_, position) => ({ position, isReleased: true })),
-      ...{ subscriptions: [], received: [], known: [], will: undefined },
+      subscriptions: [],
+      received: [],
+      known: [],
+      will: undefined,
     }
     assert.equal(StagedSession.restore(stored, {} as StagedOrigin, 10).queue.length, 500_000)
   })

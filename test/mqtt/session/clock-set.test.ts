@@ -155,7 +155,9 @@ describe('Expiry and the wall clock:', () => {
       const token = stored ?? { epoch: 1, revision: 1 }
       harness.ownership.answer = () => ({
         status: 'claimed',
-        ...{ token, resumableToken: stored, isTransferred: false },
+        token,
+        resumableToken: stored,
+        isTransferred: false,
       })
       harness.broker.serve('0.0.0')
     }

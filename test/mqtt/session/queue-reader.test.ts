@@ -7,8 +7,14 @@ import { QueueReader } from '../../../src/mqtt/session/queue-reader.ts'
 import { silentLogger } from '../../support/silent-logger.ts'
 
 const publication: Publication = {
-  ...{ topic: 't', payload: Buffer.from('x'), qos: 1, publisher: 'p', id: undefined },
-  ...{ expiresAtMs: undefined, properties: undefined, retain: false },
+  topic: 't',
+  payload: Buffer.from('x'),
+  qos: 1,
+  publisher: 'p',
+  id: undefined,
+  expiresAtMs: undefined,
+  properties: undefined,
+  retain: false,
 }
 
 function message(position: number): QueuedRecord {

@@ -28,7 +28,12 @@ describe('the queue of a persistent session', function () {
     for (const number of range(from, to)) {
       const messageId = number - from + 1
       publisher.send({
-        ...{ cmd: 'publish', topic: 'a', payload: String(number), qos, dup: false, retain: false },
+        cmd: 'publish',
+        topic: 'a',
+        payload: String(number),
+        qos,
+        dup: false,
+        retain: false,
         messageId,
       })
     }
@@ -135,7 +140,9 @@ describe('the queue of a persistent session', function () {
     assert.equal(session().queue.storedCount, COUNT)
     const [unclaimed] = harness.broker.sessions.unclaimed()
     harness.ownership.answer = () => ({
-      ...{ status: 'claimed', token: { epoch: 1, revision: 9 }, isTransferred: false },
+      status: 'claimed',
+      token: { epoch: 1, revision: 9 },
+      isTransferred: false,
       resumableToken: unclaimed?.token,
     })
     const client = await harness.connect('s', kept)

@@ -9,7 +9,12 @@ const kept = { clean: false, properties: { sessionExpiryInterval: 600 } }
 function publish(client: MemoryClient, from: number, to: number): void {
   for (let messageId = from; messageId <= to; messageId++)
     client.send({
-      ...{ cmd: 'publish', topic: 'a', payload: String(messageId), qos: 1, dup: false, retain: false },
+      cmd: 'publish',
+      topic: 'a',
+      payload: String(messageId),
+      qos: 1,
+      dup: false,
+      retain: false,
       messageId,
     })
 }
@@ -181,12 +186,22 @@ describe('a subscriber with a full queue', () => {
     const reader = await harness.connect('r')
     await harness.subscribe(reader, 'b')
     other.send({
-      ...{ cmd: 'publish', topic: 'b', payload: '1', qos: 1, dup: false, retain: false },
+      cmd: 'publish',
+      topic: 'b',
+      payload: '1',
+      qos: 1,
+      dup: false,
+      retain: false,
       messageId: 1,
     })
     other.send({ cmd: 'publish', topic: 'a', payload: '0', qos: 0, dup: false, retain: false })
     other.send({
-      ...{ cmd: 'publish', topic: 'b', payload: '2', qos: 1, dup: false, retain: false },
+      cmd: 'publish',
+      topic: 'b',
+      payload: '2',
+      qos: 1,
+      dup: false,
+      retain: false,
       messageId: 2,
     })
     await harness.settle()

@@ -150,8 +150,13 @@ describe('PublishDecoder and PublishEncoder', () => {
   it('reuse an encoded packet only while its Message Expiry Interval is still correct', () => {
     const encoder = new PublishEncoder()
     const publication = {
-      ...{ topic: 't', payload: Buffer.from('p'), qos: 0 as const, retain: true },
-      ...{ properties: undefined, expiresAtMs: 60_000, publisher: '' },
+      topic: 't',
+      payload: Buffer.from('p'),
+      qos: 0 as const,
+      retain: true,
+      properties: undefined,
+      expiresAtMs: 60_000,
+      publisher: '',
     }
     const packets = [0, 500, 45_000].map(nowMs => encoder.encode(publication, 5, 0, true, nowMs))
     assert.deepEqual(

@@ -27,7 +27,9 @@ describe('NodeEventReporter (all members pick the same one, the reporter, to sen
   const start = (...members: Member[]): string[] => {
     for (const { nodeId } of members) {
       const reporter = new NodeEventReporter({
-        ...{ nodeId, clock, renewIntervalMs: 600 },
+        nodeId,
+        clock,
+        renewIntervalMs: 600,
         events: { nodeChanged: (event, node) => void events.push(`${nodeId}: ${event} ${node}`) },
         isLinked: other => !unlinked.has(other),
         isActive: () => !suspended.has(nodeId),

@@ -20,8 +20,16 @@ function clusterOf(
     coordinator: {
       absentNodes,
       members: Object.entries(members).map(([nodeId, machine]): Member => ({
-        ...{ nodeId, machine, incarnation: 1, peerId: '', addresses: [], state: 'ready' },
-        ...{ version: '', mqttAddress: '', adminUrl: '', startedAtMs: 0 },
+        nodeId,
+        machine,
+        incarnation: 1,
+        peerId: '',
+        addresses: [],
+        state: 'ready',
+        version: '',
+        mqttAddress: '',
+        adminUrl: '',
+        startedAtMs: 0,
       })),
       hasReplicaOnMember: () => false,
       knownNodes: {

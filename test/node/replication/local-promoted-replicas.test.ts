@@ -24,7 +24,11 @@ describe('The supervisor of promoted replicas', () => {
     retired = []
     isGivenUp = isSuperseded = false
     supervisor = new LocalPromotedReplicas({
-      ...{ clock, random, logger, places, addresses: () => [] },
+      clock,
+      random,
+      logger,
+      places,
+      addresses: () => [],
       onSuperseded: () => (isSuperseded = true),
       promote: () => {
         const attempt = Promise.withResolvers<number>()

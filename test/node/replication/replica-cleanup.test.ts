@@ -31,8 +31,13 @@ describe('A hosted replica', () => {
     kept = [{ nodeId: 'a', name: 'copy-1', disk: 'disk of the copy' }]
     const released = new Set<HostedReplica>()
     unneeded = startReplicaCleanup({
-      ...{ nodeId: 'b', clock: cluster.clock, random: new SeededRandom(1), logger: silentLogger },
-      ...{ store: b.store, keys: coordinationKeys('test'), coordinator: b.coordinator },
+      nodeId: 'b',
+      clock: cluster.clock,
+      random: new SeededRandom(1),
+      logger: silentLogger,
+      store: b.store,
+      keys: coordinationKeys('test'),
+      coordinator: b.coordinator,
       replication: {
         held: () => kept.filter(replica => !released.has(replica)),
         release: replica => {

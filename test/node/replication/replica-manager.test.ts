@@ -79,7 +79,10 @@ describe('The replica of a node', () => {
   afterEach(() => copies.stop())
 
   const member = (nodeId: NodeId, more: Partial<Member> = {}): Member => ({
-    ...{ ...a.description, nodeId, incarnation: 1, zone: 'east' },
+    ...a.description,
+    nodeId,
+    incarnation: 1,
+    zone: 'east',
     ...more,
   })
   const meet = (...members: Member[]): void => copies.setMembers([member('b'), ...members])

@@ -9,7 +9,8 @@ import { workerId } from '../../../core/ids.ts'
 
 function machine(name: string, workers: number, zone?: string): Placed[] {
   return Array.from({ length: workers }, (_, i) => ({
-    ...{ nodeId: workerId(name, i), machine: name },
+    nodeId: workerId(name, i),
+    machine: name,
     ...(zone !== undefined && { zone }),
   }))
 }

@@ -8,8 +8,15 @@ const twelve = <T>(value: (index: number) => T): T[] => Array.from({ length: 12 
 /** Returns censuses with a single class. The cluster gains four member ids and 24 incarnations between two of them. */
 function censusesWith(place: Place, name: string, bytes: (index: number) => number): Census[] {
   return twelve(i => ({
-    ...{ week: 8 + 4 * i, members: 4, memberIds: 4 * (i + 1), incarnations: 24 * (i + 1), migrationMs: 20 },
-    ...{ heap: new Map(), disk: new Map(), etcd: new Map(), migration: new Map() },
+    week: 8 + 4 * i,
+    members: 4,
+    memberIds: 4 * (i + 1),
+    incarnations: 24 * (i + 1),
+    migrationMs: 20,
+    heap: new Map(),
+    disk: new Map(),
+    etcd: new Map(),
+    migration: new Map(),
     [place]: new Map([[name, { count: 1, bytes: bytes(i) }]]),
   }))
 }

@@ -5,7 +5,10 @@ import { readStructures } from '../../../sim/calibrate/structure-readings.ts'
 
 /** At this `size` the structures hold thousands of items, so about 100 KB of unrelated memory freed during a reading is only noise. */
 const lab: Lab = {
-  ...{ cores: null, windowMs: 600, repetitions: 1, size: 0.1 },
+  cores: null,
+  windowMs: 600,
+  repetitions: 1,
+  size: 0.1,
   signal: new AbortController().signal,
   progress: () => {},
 }

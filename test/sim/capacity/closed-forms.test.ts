@@ -199,8 +199,11 @@ describe('capacity arithmetic', () => {
   it('charges each durable queue to one node: CPU by message rate, disk by backlog, and a capped amount of memory', () => {
     const constants = constantsWith(
       {
-        ...{ 'queue.cpuUsPerAppended': 10, 'queue.cpuUsPerDone': 15, 'queue.bytesPerHadId': 100 },
-        ...{ 'node.bytesPerQueuedMessage': 1000, 'disk.bytesPerQueuedMessage': 256 },
+        'queue.cpuUsPerAppended': 10,
+        'queue.cpuUsPerDone': 15,
+        'queue.bytesPerHadId': 100,
+        'node.bytesPerQueuedMessage': 1000,
+        'disk.bytesPerQueuedMessage': 256,
       },
       0,
     )

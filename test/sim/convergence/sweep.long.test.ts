@@ -136,7 +136,11 @@ describe('a simulation of subscription propagation', function () {
 
   it('reports a CPU utilization that matches the cost of all messages', async () => {
     const { gossip, stream, changes, cpu } = await resultOf({
-      ...{ nodes: 10, nodesPerCore: 10, profile: 'this-machine', filtersPerNode: 0, arrivals: 'even' },
+      nodes: 10,
+      nodesPerCore: 10,
+      profile: 'this-machine',
+      filtersPerNode: 0,
+      arrivals: 'even',
     })
     const rpcs = gossip.copies + gossip.told + gossip.asked
     const frames = stream.applied + stream.digests + stream.repairs + stream.deltas
@@ -216,8 +220,13 @@ describe('a simulation of subscription propagation', function () {
 
   it('uses IHAVE and IWANT where a mesh without flooding does not reach', async () => {
     const { gossip } = await resultOf({
-      ...{ nodes: 8, seconds: 1, latencyMs: 20 },
-      ...{ gossipDegree: 1, floodPublish: false, gossipLazy: 3, heartbeatMs: 100 },
+      nodes: 8,
+      seconds: 1,
+      latencyMs: 20,
+      gossipDegree: 1,
+      floodPublish: false,
+      gossipLazy: 3,
+      heartbeatMs: 100,
     })
     assert.ok(gossip.told > 0 && gossip.asked > 0)
   })
@@ -229,7 +238,10 @@ describe('a simulation of subscription propagation', function () {
 
   it('counts at least 18 diverged node pairs once six nodes have been split in half for 5 s, and none after healing', async () => {
     const { divergence, neverApplied } = await resultOf({
-      ...{ nodes: 6, seconds: 20, changesPerSecond: 40, profile: 'one-rack' },
+      nodes: 6,
+      seconds: 20,
+      changesPerSecond: 40,
+      profile: 'one-rack',
       partition: { from: 5, to: 15, cut: 'half' },
     })
     const during = divergence.filter(([at]) => at > 10 && at < 15).map(([, pairs]) => pairs)

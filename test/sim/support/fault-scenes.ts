@@ -19,7 +19,10 @@ class Scene {
   readonly history = new History()
   readonly faultPeriods: Span[] = []
   readonly world = new World({
-    ...{ seed: 1, nodes: 3, replicationFactor: 2, isDetailed: false },
+    seed: 1,
+    nodes: 3,
+    replicationFactor: 2,
+    isDetailed: false,
     latency: { baseMs: 0.2, jitterMs: 0.1, tailShare: 0, tailMs: 0, bytesPerMs: 100_000 },
     gossip: { lost: 0, doubled: 0, delayMs: 1 },
     retained: { retainedTombstoneTtlMs: 30_000 },
@@ -37,7 +40,10 @@ class Scene {
     const { clock, trace, nodes } = world
     const client = new SimClient(
       {
-        ...{ clock, trace, history, nodeIds: nodes.map(({ nodeId }) => nodeId) },
+        clock,
+        trace,
+        history,
+        nodeIds: nodes.map(({ nodeId }) => nodeId),
         dial: (nodeId, listener) => world.node(nodeId).dial(listener),
       },
       {

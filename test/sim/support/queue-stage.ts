@@ -122,7 +122,10 @@ export class Stage {
     const { clock, trace, nodes } = this.world
     return new SimClient(
       {
-        ...{ clock, trace, history: this.#history, nodeIds: nodes.map(({ nodeId }) => nodeId) },
+        clock,
+        trace,
+        history: this.#history,
+        nodeIds: nodes.map(({ nodeId }) => nodeId),
         dial: (nodeId, listener) => this.world.node(nodeId).dial(listener),
       },
       { version: 5, cleanStart: false, expirySeconds: 3600, willDelaySeconds: undefined, ...profile },

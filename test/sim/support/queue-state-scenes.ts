@@ -50,7 +50,10 @@ export async function publish(
 export function read(node: SimNode, queue: string, sinceUs = 0): { payload: string; offsetUs: number }[] {
   const got: { payload: string; offsetUs: number }[] = []
   const attachment: QueueAttachment | undefined = node.broker?.features.queues.connector.connect(queue, {
-    ...{ clientId: 'reader', nodeId: node.nodeId, credit: 10, canAccept: () => true },
+    clientId: 'reader',
+    nodeId: node.nodeId,
+    credit: 10,
+    canAccept: () => true,
     start: { sinceMs: sinceUs / 1000 },
     deliver: (delivery: Delivery) => {
       got.push({
@@ -226,7 +229,10 @@ async function crashingConsumers(stage: Stage, queue: string, node: SimNode, cou
   for (let round = 0; round < count; round++) {
     const held: Delivery[] = []
     const attachment = node.broker?.features.queues.connector.connect(queue, {
-      ...{ clientId: 'w', nodeId: node.nodeId, credit: 10, canAccept: () => true },
+      clientId: 'w',
+      nodeId: node.nodeId,
+      credit: 10,
+      canAccept: () => true,
       deliver: delivery => held.push(delivery) > 0,
     })
     for (let step = 0; step < 60; step++) {

@@ -72,7 +72,10 @@ export class RetainedStage {
     const { clock, trace } = this.world
     const client = new SimClient(
       {
-        ...{ clock, trace, history: this.#history, nodeIds: [this.world.nodes[node]?.nodeId as string] },
+        clock,
+        trace,
+        history: this.#history,
+        nodeIds: [this.world.nodes[node]?.nodeId as string],
         dial: (nodeId, listener) => this.world.node(nodeId).dial(listener),
       },
       { clientId, version: 5, cleanStart: true, expirySeconds: 0, willDelaySeconds },
