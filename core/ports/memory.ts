@@ -19,8 +19,11 @@ export interface MemoryResources {
   systemMemory(): MemoryUsage | undefined
   /** Runs a synchronous garbage collection if the runtime allows it. That can take a second or more on a large heap. */
   collectGarbage(): void
-  /** Like `collectGarbage`, but also returns free memory to the operating system, which takes longer. */
-  releaseMemory(): void
+  /**
+   * Like `collectGarbage`, but also returns free memory outside the heap to the operating system. With `shrinksHeap`, it returns the heap's
+   * free memory too, which takes about twice as long.
+   */
+  releaseMemory(shrinksHeap: boolean): void
 }
 
 /** An estimate. A payload counts in full for each holder that shares it. */

@@ -2,19 +2,25 @@
 import { getHeapStatistics } from 'node:v8'
 import { newCollector } from './collector.ts'
 
-/** If a collection empties this much of the heap, a slower one follows, because V8 keeps the empty pages. */
+/** V8 returns empty pages only in a slower kind of collection. That is worthwhile once ordinary ones have emptied this much. */
 const EMPTIED_BYTES_MIN = 16 * 1024 * 1024
 
 let collect: NodeJS.GCFunction | undefined
 let trim: (() => void) | undefined
+let emptiedBytes = 0
 
-export function releaseMemory(): void {
+export function releaseMemory(shrinksHeap: boolean): void {
   collect ??= globalThis.gc ?? newCollector()
   trim ??= loadMallocTrim()
-  const usedBytes = getHeapStatistics().used_heap_size
-  collect()
-  if (usedBytes - getHeapStatistics().used_heap_size >= EMPTIED_BYTES_MIN)
+  if (!shrinksHeap || emptiedBytes < EMPTIED_BYTES_MIN) {
+    const usedBytes = getHeapStatistics().used_heap_size
+    collect()
+    emptiedBytes += usedBytes - getHeapStatistics().used_heap_size
+  }
+  if (shrinksHeap && emptiedBytes >= EMPTIED_BYTES_MIN) {
     collect({ type: 'major', flavor: 'last-resort' })
+    emptiedBytes = 0
+  }
   // A helper thread frees the buffers, and the next collection waits for it.
   collect({ type: 'minor' })
   trim()

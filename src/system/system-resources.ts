@@ -29,8 +29,8 @@ export class SystemResources implements Resources {
     return cgroupMemory()
   }
 
-  releaseMemory(): void {
-    releaseMemory()
+  releaseMemory(shrinksHeap: boolean): void {
+    releaseMemory(shrinksHeap)
   }
 
   collectGarbage(): void {

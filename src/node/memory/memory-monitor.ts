@@ -104,7 +104,7 @@ export class MemoryMonitor {
   /** True if there is enough memory for a promoted replica to load more data. May force a garbage collection. */
   canLoadReplica(): boolean {
     this.#measureIfDue(this.#components.resources.heap())
-    if (this.system.share >= FULL) this.system.release()
+    if (this.system.share >= FULL) this.system.release(true)
     if (this.system.share >= FULL) return false
     if (this.#heapShare() < PROMOTION_CHECK) return true
     this.#components.resources.collectGarbage()

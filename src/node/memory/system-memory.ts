@@ -68,6 +68,11 @@ export class SystemMemory {
     const nowMs = this.#components.clock.now()
     this.#shortSinceMs = this.share < FULL ? Infinity : Math.min(this.#shortSinceMs, nowMs)
     const isConfirmed = this.isFull || this.share >= CRITICAL || nowMs - this.#shortSinceMs >= GRACE_MS
+    if (isConfirmed && !this.isFull) {
+      // Shrinking the heap is a long pause, so it is the last step before the node counts as full.
+      this.release(true)
+      if (this.share < FULL) this.#shortSinceMs = Infinity
+    }
     this.isFull = this.share >= threshold && isConfirmed
   }
 
@@ -79,14 +84,14 @@ export class SystemMemory {
     const isUrgent = this.share >= (this.isFull ? CRITICAL : FULL)
     const garbageBytes = Math.max(this.garbageBytes, isUrgent ? totalBytes(heap) - this.#releasedBytes : 0)
     if (garbageBytes < REPAYING_SHARE * heap.usedBytes && clock.now() < this.#releaseAtMs) return false
-    this.release()
+    this.release(this.isFull)
     return true
   }
 
-  release(): void {
+  release(shrinksHeap: boolean): void {
     const { clock, resources } = this.#components
     const startMs = clock.now()
-    resources.releaseMemory()
+    resources.releaseMemory(shrinksHeap)
     const durationMs = clock.now() - startMs
     const pauseMs = this.isFull
       ? Math.max(FULL_RELEASE_INTERVAL_MS, durationMs / FULL_RELEASE_TIME_SHARE)

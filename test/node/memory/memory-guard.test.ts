@@ -22,6 +22,9 @@ describe('the memory guard', () => {
   let events: unknown[]
   let releases: number
   let releaseMs: number
+  /** The heap's empty pages, which only shrinking it frees. */
+  let emptyHeapMib: number
+  let shrinkCount: number
 
   const heldMib = (): number =>
     [...new Set([...clients].map(({ payload }) => payload))].reduce((sum, { mib }) => sum + mib, 0)
@@ -48,7 +51,7 @@ describe('the memory guard', () => {
     clock = new VirtualClock()
     memory = { limit: 512, heapLimit: 384, other: 40, garbage: 0, index: 0 }
     ;[clients, shed, events, releases] = [new Set(), [], [], 0]
-    releaseMs = 0
+    releaseMs = emptyHeapMib = shrinkCount = 0
     const now = clock.now.bind(clock)
     clock.now = () => now() + releases * releaseMs
     const bufferMib = (): number => heldMib() + memory.garbage + memory.index
@@ -61,11 +64,17 @@ describe('the memory guard', () => {
       systemMemory: () =>
         memory.limit === undefined
           ? undefined
-          : { usedBytes: (40 + memory.other + bufferMib()) * MIB, limitBytes: memory.limit * MIB },
+          : {
+              usedBytes: (40 + emptyHeapMib + memory.other + bufferMib()) * MIB,
+              limitBytes: memory.limit * MIB,
+            },
       collectGarbage: () => undefined,
-      releaseMemory: () => {
+      releaseMemory: (shrinksHeap: boolean) => {
         releases++
         memory.garbage = 0
+        if (!shrinksHeap) return
+        shrinkCount++
+        emptyHeapMib = 0
       },
       freeDiskBytes: async () => undefined,
     }
@@ -116,6 +125,16 @@ describe('the memory guard', () => {
     }
     await clock.advance(250)
     assert.deepEqual([events, releases], [[], 3])
+  })
+
+  it('shrinks the heap only if collecting its garbage is not enough, and before it reports a shortage', async () => {
+    emptyHeapMib = 300
+    memory.garbage = 50
+    await clock.advance(3000)
+    assert.deepEqual([memory.garbage, shrinkCount], [0, 0])
+    emptyHeapMib = 350
+    await clock.advance(3000)
+    assert.deepEqual([shrinkCount, events], [1, []])
   })
 
   it('gives another worker time to release its garbage', async () => {
