@@ -22,7 +22,9 @@ export async function waitForQuiescence(
 ): Promise<readonly string[]> {
   let quietSinceMs = world.clock.now()
   let before = ''
-  for (let waitedMs = 0; waitedMs < SETTLE_TIMEOUT_MS; waitedMs += SETTLE_STEP_MS) {
+  // A clogged link acts until its last queued message has arrived. With large messages, that is long after the fault's planned end.
+  const faultsEndMs = Math.max(quietSinceMs, ...world.conditions.congestionPeriods.map(({ toMs }) => toMs))
+  while (world.clock.now() < faultsEndMs + SETTLE_TIMEOUT_MS) {
     await world.clock.advance(SETTLE_STEP_MS)
     const deliveries = histories.reduce((sum, history) => sum + (history?.deliveries.length ?? 0), 0)
     const progress = [deliveries, ...tailPositions(world)].join()
