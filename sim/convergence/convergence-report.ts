@@ -63,6 +63,7 @@ function assumptionSection({ scenario, constants, software }: Experiment): Secti
       'Gossipsub, the subscription exchange, the relays, the etcd feeds and the routing indexes are production code running in ' +
         'virtual time. The network, the CPUs and the etcd server are models. Confidence intervals cover the ' +
         'variation between seeds, not the error of these models.',
+      'In every validation against real nodes, the simulator was optimistic: its median was 1 to 6 ms too low (docs/measure/CONVERGENCE.md).',
       `Network latencies are assumed, not measured. ${places}.`,
       `Grapevine ${version}${commit === version ? '' : ` (${commit})`}, gossipsub ${gossipsub}, Node.js ${node}.`,
       `Constants ${constantsDigest(constants)}, calibrated on ${constants.machine}, unless the table names another machine.`,
