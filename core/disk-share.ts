@@ -17,6 +17,8 @@ export interface Backlog {
   readonly backlogBytes: number
   /** The size from which the backlog refuses or misses messages for lack of disk space; Infinity if another limit or trimming applies. */
   readonly shareBytes: number
+  /** True while messages move between its parts on different members, which says nothing about its growth. */
+  readonly isMigrating?: boolean
   /** Present if the backlog pauses its publishers at its share. Called when that pause is over, also if they are refused from now on. */
   releasePublishers?(): void
 }
@@ -131,6 +133,7 @@ export class DiskShare {
       const closedBytes = watch.gapBytes - gapBytes
       watch.closedBytes = Number.isFinite(closedBytes) ? watch.closedBytes * DECAY_PER_CHECK + closedBytes : 0
       watch.recentMs = watch.recentMs * DECAY_PER_CHECK + CHECK_INTERVAL_MS
+      if (backlog.isMigrating === true) watch.closedBytes = watch.recentMs = 0
       watch.watchedMs += CHECK_INTERVAL_MS
       watch.gapBytes = gapBytes
       if (backlog.backlogBytes < this.largeBytes) this.#watches.delete(backlog)

@@ -106,6 +106,10 @@ export abstract class SessionQueue implements Backlog {
     return this.sharesDisk ? this.bytesMax : Infinity
   }
 
+  get isMigrating(): boolean {
+    return this.isDeparting || this.tails.length > 0
+  }
+
   /** True if the queue's limit in bytes is its share of the disk (PROTOCOL 1.17). */
   protected get sharesDisk(): boolean {
     return this.isJournaled && this.services.options.sharesDisk === true
