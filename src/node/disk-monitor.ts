@@ -55,7 +55,12 @@ export class DiskMonitor {
 
   get shortage(): string | undefined {
     if (!this.isFull) return undefined
-    return `the disk has ${mibText(this.freeBytes ?? 0)} left, storage.freeBytesMin is ${mibText(this.#freeBytesMin)}: free up disk space`
+    const { freeBytes = 0 } = this
+    const remedy =
+      freeBytes < this.#freeBytesMin
+        ? 'free up disk space'
+        : `storing resumes at ${mibText(RECOVERED * this.#freeBytesMin)}, or after ${RECOVERED_MS / 1000} s above the minimum`
+    return `the disk has ${mibText(freeBytes)} left, storage.freeBytesMin is ${mibText(this.#freeBytesMin)}: ${remedy}`
   }
 
   /** Measures the free space, unless a measurement is running or too recent. */

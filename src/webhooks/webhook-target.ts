@@ -274,7 +274,7 @@ export class WebhookTarget {
   #warnOnce(message: string, { event }: LogEventFields): void {
     if (this.#logged.has(event)) return
     this.#logged.add(event)
-    this.#ports.logger.warn(message, { event, webhook: this.name, count: this.backlog.count })
+    this.#ports.logger.warn(message, { event, webhook: this.name, waiting: this.backlog.count })
   }
 
   /** Waits for `ms`. Shutdown ends or skips the wait. */

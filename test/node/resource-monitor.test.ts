@@ -76,6 +76,7 @@ describe('ResourceMonitor', () => {
     freeMib = 120
     await clock.advance(250)
     assert.equal(room.isFull, true)
+    assert.match(room.shortage ?? '', /120 MiB left.*storing resumes at 125 MiB/)
     freeMib = 126
     await clock.advance(250)
     assert.equal(room.isFull, false)
