@@ -1,10 +1,12 @@
 import { readdir, readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
+import { getHeapStatistics } from 'node:v8'
 import { isMainThread } from 'node:worker_threads'
 import { Level } from 'level'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import type { StorePage } from '../../core/ports/storage/store.ts'
 import { findLogDamage } from './level-log-check.ts'
+import { openFilesFor } from './open-tables.ts'
 import { WRITE_BUFFER_BYTES } from './write-buffer.ts'
 
 /**
@@ -39,6 +41,7 @@ export async function openLevel(dir: string, writeBufferBytes = WRITE_BUFFER_BYT
     valueEncoding: 'view',
     multithreading: isSharedWithThreads,
     writeBufferSize: writeBufferBytes,
+    maxOpenFiles: openFilesFor(getHeapStatistics().heap_size_limit),
   }) as LevelDatabase
   opened.set(dir, database)
   database.once('closed', () => opened.delete(dir))
