@@ -13,15 +13,18 @@ describe('a stream reader whose partition cannot be read', () => {
     clock = new VirtualClock()
     readCount = 0
     errors = []
-    const session = {
-      services: { logger: { error: (_message: string, fields: LogFields) => void errors.push(fields) } },
-      times: { isFuture: () => false },
-      queue: { firstFrom: () => 0, holdFrom: Infinity },
-      isCommitted: () => true,
-      read(): Promise<never> {
+    const journal = {
+      readQueue(): Promise<never> {
         readCount++
         return Promise.reject(new Error('corrupt row'))
       },
+    }
+    const logger = { error: (_message: string, fields: LogFields) => void errors.push(fields) }
+    const session = {
+      services: { journal, logger },
+      times: { isFuture: () => false },
+      queue: { firstFrom: () => 0, holdFrom: Infinity },
+      isCommitted: () => true,
     }
     const declaration = (): never => ({ name: 'jobs' }) as never
     readers = new QueueReaders(session as never, { clock, mayAcknowledge: () => true, declaration })
