@@ -295,6 +295,15 @@ export class ClusterLab {
     return line === undefined ? undefined : Number(line.slice(name.length + 1))
   }
 
+  /** Returns the value of each series of a metric, such as one per worker. */
+  async series(nodeId: string, name: string): Promise<number[]> {
+    const { body } = await this.get(nodeId, '/metrics')
+    return body
+      .split('\n')
+      .filter(line => line.startsWith(`${name} `) || line.startsWith(`${name}{`))
+      .map(line => Number(line.slice(line.lastIndexOf(' '))))
+  }
+
   async until(what: string, condition: () => Promise<boolean> | boolean, withinMs = 60_000): Promise<void> {
     const endMs = performance.now() + withinMs
     while (!(await condition())) {
