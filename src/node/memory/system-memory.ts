@@ -13,7 +13,9 @@ const RESERVE_BYTES = 16 * 1024 * 1024
 /** The levels refer to at most this much memory, so that a large machine is not full with gigabytes left. */
 const SCALE_BYTES_MAX = 4 * 1024 * 1024 * 1024
 /** Time for the node's other processes to release their garbage, before a shortage that is not critical counts. */
-const GRACE_MS = 600
+const GRACE_MS = 1200
+/** Shrinking the heap is a long pause, so only a lasting shortage causes it. Every process must finish it within `GRACE_MS`. */
+const SHRINK_AFTER_MS = 400
 /** Releases without a sign of garbage take at most this share of the time. */
 const RELEASE_TIME_SHARE = 0.1
 /** A full node has little garbage, so it releases memory less often. */
@@ -38,6 +40,7 @@ export class SystemMemory {
   #limitBytes = Infinity
   /** Since when the share has been at least `FULL`; Infinity while it is lower. */
   #shortSinceMs = Infinity
+  #shrunkAtMs = -Infinity
   #releaseAtMs = -Infinity
   /** The size of heap and buffers after the last release. */
   #releasedBytes = 0
@@ -67,9 +70,11 @@ export class SystemMemory {
     if (this.share >= threshold) this.releaseIfWorthwhile()
     const nowMs = this.#components.clock.now()
     this.#shortSinceMs = this.share < FULL ? Infinity : Math.min(this.#shortSinceMs, nowMs)
-    const isConfirmed = this.isFull || this.share >= CRITICAL || nowMs - this.#shortSinceMs >= GRACE_MS
-    if (isConfirmed && !this.isFull) {
-      // Shrinking the heap is a long pause, so it is the last step before the node counts as full.
+    const shortMs = nowMs - this.#shortSinceMs
+    const isConfirmed = this.isFull || this.share >= CRITICAL || shortMs >= GRACE_MS
+    const isShrinkDue = shortMs >= SHRINK_AFTER_MS && this.#shrunkAtMs < this.#shortSinceMs
+    if (!this.isFull && (isConfirmed || isShrinkDue)) {
+      this.#shrunkAtMs = nowMs
       this.release(true)
       if (this.share < FULL) this.#shortSinceMs = Infinity
     }

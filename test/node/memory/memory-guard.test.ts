@@ -147,6 +147,17 @@ describe('the memory guard', () => {
     assert.deepEqual(events, [])
   })
 
+  it('shrinks its heap early enough that another worker, which does the same, is not full meanwhile', async () => {
+    memory.other = 350
+    await clock.advance(3000)
+    memory.other = 395
+    while (shrinkCount === 0) await clock.advance(50)
+    await clock.advance(500)
+    memory.other = 100
+    await clock.advance(3000)
+    assert.deepEqual([shrinkCount, events], [1, []])
+  })
+
   it('is not full on a large machine that has gigabytes left', async () => {
     Object.assign(memory, { limit: 65_536, other: 62_000 })
     await clock.advance(3000)
