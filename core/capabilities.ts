@@ -21,6 +21,8 @@ export const capabilities = {
   mergedBacklogs: { protocolLevel: 5 },
   /** The member accepts the waiting webhook events of a member that drains or has failed. */
   webhookHandover: { protocolLevel: 5 },
+  /** The member reads the mark of a migrating session that no CONNACK has announced (PROTOCOL 15.8). */
+  unannouncedSessions: { protocolLevel: 5 },
   /** The member responds to ASK_SPACE frames (routing/WIRE.md). */
   orphanSpace: { protocolLevel: 5 },
   /** The member does not limit a session's expiry interval by default (PROTOCOL 7.6). */

@@ -10,6 +10,7 @@ export const partKind = {
   identity: 8,
   stamp: 9,
   extraGaps: 10,
+  unannounced: 11,
 } as const
 
 export const tailFlag = { ignoresWatermarks: 1, passed: 2, held: 4 } as const

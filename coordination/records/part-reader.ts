@@ -130,6 +130,13 @@ export class PartReader extends ByteReader {
     return { ...identity, stamp: this.text(4) }
   }
 
+  /** Reads the mark that may follow the identity. */
+  announcement(): Pick<SessionRecord, 'isUnannounced'> {
+    if (this.buffer[this.at] !== partKind.unannounced) return {}
+    this.uint8()
+    return { isUnannounced: true }
+  }
+
   ids(): MessageId[] {
     return this.list(() => this.#id(), this.uint16())
   }

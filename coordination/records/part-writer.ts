@@ -118,6 +118,11 @@ export class PartWriter extends ByteWriter {
     this.text(stamp, 4)
   }
 
+  /** Writes `SessionRecord.isUnannounced`, if it is set. It must directly follow `stamp`. */
+  announcement({ isUnannounced }: SessionRecord): void {
+    if (isUnannounced === true) this.uint8(partKind.unannounced)
+  }
+
   /** Writes a count and the message ids. Throws if there are more than 65,535. */
   ids(ids: readonly MessageId[]): void {
     this.uint16(ids.length)

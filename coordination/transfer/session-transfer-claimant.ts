@@ -233,6 +233,7 @@ export class TransferClaimant {
       {
         ...session,
         ...reader.identity(),
+        ...reader.announcement(),
         token,
         tails: [...others, mark],
         ...(mayBeCapped && { mayBeCapped }),

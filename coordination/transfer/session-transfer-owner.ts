@@ -204,6 +204,8 @@ export class TransferOwner {
     move.writer.session(session)
     move.writer.identity(session)
     move.writer.stamp(session)
+    if (this.#ports.transport.capabilities.supports(move.to, 'unannouncedSessions'))
+      move.writer.announcement(session)
     this.#send(move)
   }
 

@@ -7,12 +7,12 @@ const EARLY_MS = 2000
 const LATE_MS = 3000
 /** 1.5 times the clients' keep-alive, after which a broker notices a client that left without closing its socket. */
 const KEEP_ALIVE_TIMEOUT_MS = 45_000
-/** Time allowed for a broker that has read a DISCONNECT to commit the end of the session. */
-const DISCONNECT_RECORDED_MS = 1000
+/** Time allowed for a broker to commit a change that no response waits for: a session's announcement, or its end by DISCONNECT. */
+const RECORDED_MS = 1000
 
 /**
  * Invariant 8: Session Present tells whether a session existed, also for client ids that several clients use at once. It must be 1
- * unless the session may have ended, and 0 unless the session may still exist.
+ * unless the session may have ended or be unannounced, and 0 unless it may still exist and may have been announced.
  */
 export const sessionPresentIsTrue: Checker = outcome => {
   const violations: Violation[] = []
@@ -28,7 +28,7 @@ export const sessionPresentIsTrue: Checker = outcome => {
       )
       const complaint = sessionPresent
         ? reasonAbsent(outcome, connection, recent)
-        : reasonPresent(connection, before, recent)
+        : reasonPresent(outcome, connection, before, recent)
       if (complaint === undefined) return
       const detail = `${nodeId} answered connection ${number} of ${clientId} at ${seconds(atMs)} with Session Present ${Number(sessionPresent)}, though ${complaint}`
       violations.push({ invariant: 8, atMs, detail })
@@ -62,15 +62,26 @@ function settledMs({ starts }: Outcome, connection: ConnectionRecord): number {
 
 /** Returns why a session must have existed, or undefined if Session Present 0 is allowed. */
 function reasonPresent(
+  outcome: Outcome,
   { cleanStart, connackWrittenMs = 0 }: ConnectionRecord,
   before: ConnectionRecord | undefined,
   recent: readonly ConnectionRecord[],
 ): string | undefined {
   if (cleanStart || before === undefined || before.expirySeconds === 0) return undefined
+  if (mayBeUnannounced(outcome, before)) return undefined
   const mayHaveEnded = recent.some(
     other => other.endsSession || leftMs(other) + other.expirySeconds * 1000 - EARLY_MS <= connackWrittenMs,
   )
   return mayHaveEnded ? undefined : 'a session existed'
+}
+
+/** True if a fault may have lost the record that this connection's CONNACK announced a new session. A SUBACK proves its commit. */
+function mayBeUnannounced({ history, faultPeriods }: Outcome, connection: ConnectionRecord): boolean {
+  const { sessionPresent, connackWrittenMs = 0 } = connection
+  if (sessionPresent || history.subscriptions.some(granted => granted.connection === connection)) return false
+  return faultPeriods.some(
+    ({ fromMs, toMs }) => fromMs <= connackWrittenMs + RECORDED_MS && toMs >= connackWrittenMs,
+  )
 }
 
 /** Returns why no session can have existed, or undefined if Session Present 1 is allowed. */
@@ -82,6 +93,7 @@ function reasonAbsent(
   if (cleanStart) return 'it requested Clean Start'
   const persistent = recent.filter(({ expirySeconds }) => expirySeconds > 0)
   if (persistent.length === 0) return 'no session existed'
+  if (recent.every(({ reasonCode = 0 }) => reasonCode !== 0)) return 'every earlier CONNECT was refused'
   const endedMs = Math.max(...persistent.map(other => latestEndMs(outcome, other)))
   return endedMs < connectSentMs ? `its session had ended by ${seconds(endedMs)}` : undefined
 }
@@ -100,7 +112,7 @@ function latestEndMs(outcome: Outcome, connection: ConnectionRecord): number {
     .sort((a, b) => a.fromMs - b.fromMs)
   if (endsSession && disconnectReadMs !== undefined && disconnectReadMs >= connackWrittenMs) {
     const isRecorded = !faults.some(
-      ({ fromMs, toMs }) => fromMs <= disconnectReadMs + DISCONNECT_RECORDED_MS && toMs >= disconnectReadMs,
+      ({ fromMs, toMs }) => fromMs <= disconnectReadMs + RECORDED_MS && toMs >= disconnectReadMs,
     )
     if (isRecorded) return disconnectReadMs
   }

@@ -15,7 +15,7 @@ import { declarationFormat } from '../../core/queues/declaration-format.ts'
 /** The fields that are neither in the record's key nor in its fixed part. */
 export interface SessionMarks extends Omit<
   SessionRecord,
-  'clientId' | 'token' | 'expiryIntervalSeconds' | 'mayBeCapped' | 'disconnectedAtMs'
+  'clientId' | 'token' | 'expiryIntervalSeconds' | 'mayBeCapped' | 'isUnannounced' | 'disconnectedAtMs'
 > {
   readonly staged?: StagedOrigin | undefined
   /** Set if the session has ended, and is kept only for its orphaned shared-subscription messages. */

@@ -26,8 +26,8 @@ import { marksFormat, stringifyMarks, type SessionMarks } from './session-marks.
 /*
  * Bodies of the session journal's records (record-seal.ts defines the envelope):
  *
- *   session              flags (1: bit 0 disconnected, 1 has marks, 2 `unsentFrom` is 0, 3 an interval of seven days is not capped),
- *                        token epoch (8), token revision (8), expiry interval s (4),
+ *   session              flags (1: bit 0 disconnected, 1 has marks, 2 `unsentFrom` is 0, 3 an interval of seven days is not capped,
+ *                        4 `isUnannounced`), token epoch (8), token revision (8), expiry interval s (4),
  *                        disconnected at (8), marks (the rest; JSON, session-marks.ts)
  *   subscription         flags (1: bits 0–1 QoS, 2 no local, 3 retain as published, 4 has identifier, 5 has `fromPosition`,
  *                        6 `isLeft`, 7 `isRetainedPending`), identifier (4), `fromPosition` (8) if present
@@ -79,7 +79,8 @@ export function encodeSession(
   const isUncapped =
     record.expiryIntervalSeconds === FORMER_EXPIRY_INTERVAL_MAX && record.mayBeCapped !== true
   const isOffline = record.disconnectedAtMs !== undefined
-  bytes.writeUInt8(bit(0, isOffline) | bit(1, hasMarks) | bit(2, isAllUnsent) | bit(3, isUncapped), 2)
+  const flags = bit(0, isOffline) | bit(1, hasMarks) | bit(2, isAllUnsent) | bit(3, isUncapped)
+  bytes.writeUInt8(flags | bit(4, record.isUnannounced === true), 2)
   bytes.writeDoubleBE(record.token.epoch, 3)
   bytes.writeDoubleBE(record.token.revision, 11)
   bytes.writeUInt32BE(record.expiryIntervalSeconds, 19)
@@ -121,6 +122,7 @@ export function decodeSession(
     ...(mayBeCapped && { mayBeCapped }),
     disconnectedAtMs: hasBit(flags, 0) ? bytes.readDoubleBE(23) : undefined,
     ...(hasBit(flags, 2) && { unsentFrom: 0 }),
+    ...(hasBit(flags, 4) && { isUnannounced: true as const }),
   }
   if (!hasBit(flags, 1)) return { session, staged: undefined, isOver: false }
   const { staged, isOver, ...kept } = readMarks(

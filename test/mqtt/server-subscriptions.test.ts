@@ -81,7 +81,7 @@ describe('server-side subscriptions', () => {
         await start({}, store)
         const client = await harness.connect('d', PERSISTENT)
         assert.deepEqual(seen(client), expected)
-        assert.partialDeepStrictEqual(client.received[0], { sessionPresent: true })
+        assert.partialDeepStrictEqual(client.received[0], { sessionPresent: expected.length === 1 })
       }
     })
 

@@ -419,6 +419,25 @@ describe('Invariant checkers of chaos runs', () => {
       finds(run)
     })
 
+    it('allows Session Present 0 after a fault that closely follows the first CONNACK, unless a SUBACK was sent', () => {
+      const { run } = wellBehaved()
+      const first = run.connect('x', 'node-1', 100, { sessionPresent: false, closedMs: 200 })
+      run.connect('x', 'node-2', 9000, { sessionPresent: false })
+      run.outcome = { ...run.outcome, faultPeriods: [{ fromMs: 2000, toMs: 5000 }] }
+      finds(run, 'session-present')
+      run.outcome = { ...run.outcome, faultPeriods: [{ fromMs: 150, toMs: 5000 }] }
+      finds(run)
+      run.subscribe(first, 'other', 120)
+      finds(run, 'session-present')
+    })
+
+    it('reports Session Present for a client whose earlier CONNECT was refused', () => {
+      const { run } = wellBehaved()
+      run.connect('new', 'node-2', 40, { reasonCode: 0x88, sessionPresent: false, closedMs: 45 })
+      run.connect('new', 'node-2', 50, { sessionPresent: true })
+      finds(run, 'session-present')
+    })
+
     it('reports Session Present for a client that never had a session', () => {
       const { run } = wellBehaved()
       run.connect('new', 'node-2', 50, { sessionPresent: true })

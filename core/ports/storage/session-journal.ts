@@ -116,6 +116,8 @@ export interface SessionRecord extends WatermarkRecord {
    * this field. It does not migrate, because a snapshot marks each sent message.
    */
   readonly inflightWindow?: number
+  /** Set until a CONNACK has told a client of the session. Releases up to 0.7.0 ignore this field. */
+  readonly isUnannounced?: true
   /** Present while the session is migrating away. */
   readonly departure?: DepartureMark
   /** Present while previous owners are still sending migration tails. */

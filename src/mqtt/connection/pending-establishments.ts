@@ -16,7 +16,6 @@ export interface PendingEstablishment {
   readonly sequence: number
   readonly request: ConnectRequest
   readonly session: Session
-  readonly sessionPresent: boolean
   /** The delayed will that the CONNECT has cancelled. It applies again if the CONNECT is refused or gets no CONNACK. */
   readonly previousWill: Will | undefined
   readonly automatic: AutoSubscriptions | undefined

@@ -4,7 +4,7 @@
  * `SessionOwnership` decides who owns a client id. This class stores no sessions and serves none before its claim has
  * succeeded. Invariants: at most one claim per client id is in progress, and it serves the latest CONNECT; CONNACK for
  * a journaled session is sent only after its commit; Session Present is 1 only if the session is on this node or has migrated here
- * [MQTT-3.2.2-3].
+ * [MQTT-3.2.2-3], and an earlier CONNACK has announced it.
  *
  * A CONNECT that makes a will on this node due takes two rounds (PROTOCOL 11.6). The first claims the session as it is, so that a refusal
  * changes nothing, and then closes the old connection. The second begins once the will is confirmed.
@@ -345,12 +345,14 @@ export class SessionEstablisher {
     else if (!this.#makeRoomIn(connection.tenant)) refuseConnect(request, 'tenant-full')
     if (connection.state === 'closed')
       return this.#finishClaimWithoutClient(clientId, token, decision === 'resume')
-    if (held !== undefined && decision === 'resume') return this.#attach(request, held, token, true)
+    if (held !== undefined && decision === 'resume') return this.#attach(request, held, token)
     if (held !== undefined) this.#held.end(held, held.expiryIntervalSeconds > 0 ? 'anew' : 'connection', true)
-    this.#attach(request, makeSession(clientId, token, true, this.#services), token, false)
+    const session = makeSession(clientId, token, true, this.#services)
+    session.isUnannounced = true
+    this.#attach(request, session, token)
   }
 
-  #attach(request: ConnectRequest, session: Session, token: FencingToken, isPresent: boolean): void {
+  #attach(request: ConnectRequest, session: Session, token: FencingToken): void {
     const { clientId, connection } = request
     const { journal } = this.#services
     const previousWill = session.will
@@ -377,7 +379,6 @@ export class SessionEstablisher {
       sequence,
       request,
       session,
-      sessionPresent: isPresent,
       previousWill,
       automatic,
       isReadingQueue: false,
@@ -397,7 +398,7 @@ export class SessionEstablisher {
     })
   }
 
-  #finish({ request, session, sessionPresent, previousWill, automatic }: PendingEstablishment): void {
+  #finish({ request, session, previousWill, automatic }: PendingEstablishment): void {
     const { connection, version, clientId } = request
     const { windows, ownership, logger } = this.#services
     const isClosed = connection.state === 'closed'
@@ -414,7 +415,11 @@ export class SessionEstablisher {
       if (session.expiryIntervalSeconds === 0) this.#held.endOwned(session, 'connection')
       return
     }
+    const sessionPresent = !session.isUnannounced
     connection.send(this.#connacks.of(request, sessionPresent))
+    // CONNACK does not wait for this write. If a crash loses it, no SUBACK was sent either, so the client must subscribe anyway.
+    session.isUnannounced = false
+    if (!sessionPresent) session.saveRecord()
     const { stream, username = connection.claimedUsername } = connection
     this.#services.events?.record({
       kind: 'connected',

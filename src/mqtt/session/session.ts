@@ -32,6 +32,8 @@ export class Session extends SessionDelivery implements LocalDelivery {
   isClaimed: boolean
   /** True while a restored session awaits its `DeferredVerification`. */
   mayBeStale = false
+  /** True until a CONNACK has told a client of the session. Until then, Session Present is 0. */
+  isUnannounced = false
   /** Seconds for which the session outlives its connection; 0 ends it with the connection. */
   expiryIntervalSeconds = 0
   disconnectedAtMs: number | undefined
@@ -262,6 +264,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
       token: this.token,
       expiryIntervalSeconds: this.expiryIntervalSeconds,
       disconnectedAtMs: this.disconnectedAtMs,
+      ...(this.isUnannounced && { isUnannounced: true }),
       ...this.rights.record(),
       ...(this.disconnectedAtMs !== undefined &&
         this.isClient && { unsentFrom: this.queuedCount === 0 ? 0 : this.queue.unsentFrom }),
@@ -282,6 +285,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
   restore(stored: StoredSession, sent?: ReadonlySet<number>): void {
     const { expiryIntervalSeconds, disconnectedAtMs, departure, unsentFrom } = stored.session
     this.isJournaled = true
+    this.isUnannounced = stored.session.isUnannounced === true
     this.expiryIntervalSeconds = expiryIntervalSeconds
     this.disconnectedAtMs = disconnectedAtMs
     this.departure = departure
