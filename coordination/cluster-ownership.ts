@@ -145,6 +145,10 @@ export class ClusterOwnership implements SessionOwnership {
     return this.claims.wills.set(clientId, token, will, dueAtMs)
   }
 
+  isWillLeftOut(clientId: ClientId): boolean {
+    return this.claims.wills.isLeftOut(clientId)
+  }
+
   setExpiry(clientId: ClientId, token: FencingToken, seconds: number): void {
     this.claims.setExpiry(clientId, token, seconds)
   }

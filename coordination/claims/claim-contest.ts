@@ -19,6 +19,7 @@ import type { PreviousWills } from '../wills/previous-will.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import { isAbandoned, type TransferClaimant } from '../transfer/session-transfer-claimant.ts'
 import type { StoredOwnership } from '../records/session-record.ts'
+import { isLeftToJournal } from '../records/will-record.ts'
 import { newNonce } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 import { FAILOVER_GRACE_MS } from '../replication/replica-record-watcher.ts'
@@ -325,7 +326,9 @@ export class ClaimContest {
 
   /** True if even a Clean Start must wait for the failed node's replica, which may have the will. A stalled failover ends the wait. */
   #awaitsReplica(owner: StoredOwnership): boolean {
-    if (owner.expiry === 0 || this.#context.failureStatusOf(owner.node) !== 'failing-over') return false
+    const { will } = this.#observation
+    const isJournaled = owner.expiry > 0 || (will !== undefined && isLeftToJournal(will.value))
+    if (!isJournaled || this.#context.failureStatusOf(owner.node) !== 'failing-over') return false
     return this.#context.policy.downForMs(owner, this.#observation.deathRecord) < FAILOVER_GRACE_MS
   }
 

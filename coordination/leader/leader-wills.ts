@@ -14,7 +14,8 @@ import type {
 import { within } from '../../core/promises.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import { ownershipOf, type StoredOwnership } from '../records/session-record.ts'
-import { decodeWill, marked, markedAtMs } from '../records/will-record.ts'
+import { decodeWill, delayMsOf, isLeftToJournal, marked, markedAtMs } from '../records/will-record.ts'
+import { FAILOVER_GRACE_MS } from '../replication/replica-record-watcher.ts'
 import { isAbsent, isAtRevision, readOnly, resultOf } from '../store/store-calls.ts'
 import type { FailureTimes } from '../wills/due-will.ts'
 import {
@@ -60,7 +61,7 @@ export class LeaderWills {
   readonly stats = {
     /** Wills of dead nodes' clients published by this node as leader, including retries. */
     published: 0,
-    /** Due wills of which only the header was stored. */
+    /** Due wills that a node of release 0.7.0 or earlier stored only as a header. */
     leftOut: 0,
     sessionsEnded: 0,
   }
@@ -159,7 +160,7 @@ export class LeaderWills {
       logger.warn('dropped an unreadable will', { event: 'will.unreadable', key })
       return discard
     }
-    const delayMs = (stored.will?.delaySeconds ?? 0) * 1000
+    const delayMs = delayMsOf(value)
     const clientId = keys.clientOfWill(key)
     // In a replaced store, a returning owner cannot otherwise tell a published will from one that the backup lacked.
     const notice = liveness.mayOwnUnknownSessions(nodeId)
@@ -180,7 +181,11 @@ export class LeaderWills {
       return { compare, success: mark(deadAtMs), due: { entry, times: { claimedAtMs: 0, deadAtMs } } }
     }
 
-    const dueMs = this.#dueMs(pass.note, stored.dueAtMs, Math.min(delayMs, record.expiry * 1000))
+    // The header of a journaled will makes a returning client wait for the failover, which publishes the will.
+    const dueMs = Math.max(
+      isLeftToJournal(value) ? pass.note.sinceMs + FAILOVER_GRACE_MS : -Infinity,
+      this.#dueMs(pass.note, stored.dueAtMs, Math.min(delayMs, record.expiry * 1000)),
+    )
     if (dueMs > timeline.now()) {
       pass.nextMs = Math.min(pass.nextMs, dueMs)
       return undefined
@@ -237,6 +242,7 @@ export class LeaderWills {
   /** Returns false if the will must be retried later. Never rejects. */
   async #publish({ entry: { key, value }, times }: DueWill): Promise<boolean> {
     const { logger, keys, willPublisher } = this.#context
+    if (isLeftToJournal(value)) return true
     const will = decodeWill(value)?.will
     if (will === undefined) {
       this.stats.leftOut++

@@ -7,8 +7,8 @@
  *
  * With an identity, the publisher field holds `$in-process/` and the JSON array [client id, identity]. Release 0.2.0 ignores that flag, and
  * publishes such a will as a message from no network client. An identity that is too large is omitted.
- * A will over WILL_BYTES_MAX or over its node's total (`WillBudget`) is left out: only the header is stored, so the leader can
- * count the will but cannot publish it. Numbers are big-endian; the 8-byte ones are doubles.
+ * A will over WILL_BYTES_MAX or over its node's total (`WillBudget`) is left out: only the header is stored, followed by one byte which
+ * says that the owner's journal has the will. Releases up to 0.7.0 omit that byte. Numbers are big-endian; the 8-byte ones are doubles.
  */
 import { ByteReader, malformed } from '../../core/byte-reader.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
@@ -32,6 +32,8 @@ const IDENTITY_BYTES_MAX = 16_384
 
 const VERSION = 1
 const HEADER_BYTES = 34
+/** The size of a will that is left out. Every whole will is larger. */
+export const LEFT_OUT_BYTES = HEADER_BYTES + 1
 const DELAY_AT = 18
 const DUE_AT = 26
 const RETAIN = 4
@@ -73,16 +75,17 @@ export function encodeWill(
   const writer = new ByteWriter().uint8(VERSION).uint8(flags).double(id.incarnation).double(id.number)
   writer.uint32(delaySeconds).uint32(messageExpirySeconds ?? 0)
   writer.double(dueAtMs ?? 0)
-  if (!isLeftOut) {
+  if (isLeftOut) writer.uint8(1)
+  else {
     for (const part of parts) writer.uint16(part.length).raw(part)
     writer.raw(publication.payload)
   }
   return writer.bytes().slice() // a view would keep the writer's pooled buffer alive
 }
 
-/** True if a value written by `encodeWill` contains only the header. */
-export function isLeftOut(bytes: Uint8Array): boolean {
-  return ((bytes[1] ?? 0) & LEFT_OUT) !== 0
+/** True if the will was left out, and its owner or the owner's replica publishes it from the journal. */
+export function isLeftToJournal(bytes: Uint8Array): boolean {
+  return bytes.length === LEFT_OUT_BYTES
 }
 
 /**
@@ -96,6 +99,11 @@ export function marked(bytes: Uint8Array, deadAtMs: number): Uint8Array {
   view.setUint32(DELAY_AT, 0)
   view.setFloat64(DUE_AT, deadAtMs)
   return copy
+}
+
+/** Returns the delay of a decodable will, even of one that is left out. */
+export function delayMsOf(bytes: Uint8Array): number {
+  return new DataView(bytes.buffer, bytes.byteOffset, bytes.length).getUint32(DELAY_AT) * 1000
 }
 
 /** Returns the time with which the will was `marked`, if it was. */

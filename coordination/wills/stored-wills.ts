@@ -5,7 +5,7 @@ import type { WillRecord } from '../../core/ports/storage/session-journal.ts'
 import type { ClaimRewrites, RewriteContext } from '../claims/claim-rewrites.ts'
 import type { OwnedSessions, OwnedRecord } from '../claims/owned-sessions.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
-import { markedAtMs } from '../records/will-record.ts'
+import { LEFT_OUT_BYTES, markedAtMs } from '../records/will-record.ts'
 
 interface StoredWillsContext
   extends Pick<CoordinationContext, 'store' | 'keys' | 'nodeId'>, Pick<RewriteContext, 'self'> {
@@ -43,6 +43,11 @@ export class StoredWills {
     return Promise.resolve(true)
   }
 
+  /** Implements `SessionOwnership.isWillLeftOut`. */
+  isLeftOut(clientId: ClientId): boolean {
+    return this.#context.owned.get(clientId)?.willBytes === LEFT_OUT_BYTES
+  }
+
   /** Encodes an owned session's stored will again, for a store that was replaced. */
   encodedOf(clientId: ClientId, record: OwnedRecord): Uint8Array | undefined {
     if (!record.hasWill) return undefined
@@ -67,7 +72,7 @@ export class StoredWills {
     return expected.flatMap(([clientId]) => {
       const value = values.get(clientId)
       return value === undefined || markedAtMs(value) !== undefined
-        ? { clientId, isConfirmed: value === undefined }
+        ? { clientId, isConfirmed: value === undefined && !this.isLeftOut(clientId) }
         : []
     })
   }

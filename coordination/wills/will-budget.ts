@@ -1,8 +1,8 @@
 /**
  * Limits the space that this node's wills take in the coordination store.
  *
- * It counts and encodes but does not write. A will that does not fit is stored as a header only, so the leader cannot
- * publish it if this node dies. Invariant: no will that exceeds the budget is stored in full.
+ * It counts and encodes but does not write. A will that does not fit is stored as a header only, and the journal
+ * protects it instead (PROTOCOL 11.1). Invariant: a will that is stored in full stays so when it is rewritten.
  */
 import type { ClientId } from '../../core/ids.ts'
 import { ThrottledLog } from '../../core/logging/throttled-log.ts'
@@ -13,7 +13,7 @@ import { TenantCounter } from '../../core/directory/tenant-counter.ts'
 import { tenantOfClientId } from '../../core/directory/tenant-names.ts'
 import type { ClaimStats } from '../claims/claim-stats.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
-import { encodeWill, isLeftOut, WILL_BYTES_MAX } from '../records/will-record.ts'
+import { encodeWill, isLeftToJournal, WILL_BYTES_MAX } from '../records/will-record.ts'
 
 /** Enough for about 400,000 typical wills of 100–200 B. */
 const BYTES_MAX_DEFAULT = 64 * 1024 * 1024
@@ -37,14 +37,14 @@ export class WillBudget {
     this.#logger = logger
     this.#stats = stats
     this.#tooLarge = new ThrottledLog(clock, (clientId, count) =>
-      logger.warn(
-        'a will is too large for the coordination store: the leader cannot publish it if this node fails; reduce its topic, payload or properties',
+      logger.info(
+        'a will is too large for the coordination store: if this node fails, the will waits for the failover or restart',
         { event: 'will.too-large', clientId, count, willBytesMax: WILL_BYTES_MAX },
       ),
     )
     this.#overShare = new ThrottledLog(clock, (clientId, count) =>
       logger.warn(
-        'a tenant has reached its share of the will budget: the leader cannot publish its further wills if this node fails; raise sessions.storedWillBytesMax',
+        'a tenant has reached its share of the will budget: if this node fails, its further wills wait for the failover or restart; raise sessions.storedWillBytesMax',
         { event: 'will.budget-exceeded', clientId, count, storedWillBytesMax: this.#bytesMax },
       ),
     )
@@ -53,7 +53,7 @@ export class WillBudget {
   /**
    * Encodes a will and charges its length to the budget until `refund`. Returns undefined for no will, or for one
    * without an id, which could not be deduplicated if two nodes published it. For `dueAtMs` see `encodeWill`.
-   * `replacedBytes`, the size of the session's previous will, are refunded. A will that is no larger is exempt from the tenant's share.
+   * `replacedBytes`, the size of the session's previous will, are refunded. A will that is no larger always fits.
    */
   take(
     clientId: ClientId,
@@ -65,20 +65,21 @@ export class WillBudget {
     const id = will?.publication.id
     if (will === undefined || id === undefined) return undefined
     const whole = encodeWill(will, id, dueAtMs)
-    if (isLeftOut(whole)) this.#tooLarge.note(clientId)
+    if (isLeftToJournal(whole)) this.#tooLarge.note(clientId)
     const totalBytes = this.#stats.storedWillBytes + whole.length
-    const hasRoom = totalBytes <= this.#bytesMax
+    const hasGrown = whole.length > replacedBytes
+    const hasRoom = !hasGrown || totalBytes <= this.#bytesMax
     const tenant = tenantOfClientId(clientId)
     const isOverShare =
       tenant !== undefined &&
-      whole.length > replacedBytes &&
+      hasGrown &&
       exceedsShare(this.#tenantBytes.of(tenant) + whole.length, totalBytes, this.#bytesMax)
     if (hasRoom && isOverShare) this.#overShare.note(clientId)
     const value = hasRoom && !isOverShare ? whole : encodeWill(will, id, dueAtMs, 0)
-    if (isLeftOut(value)) this.#stats.willsLeftOut++
+    if (isLeftToJournal(value)) this.#stats.willsLeftOut++
     this.#stats.storedWillBytes += value.length
     this.#tenantBytes.add(tenant, value.length)
-    this.#note(!hasRoom, clientId)
+    if (hasGrown) this.#note(!hasRoom, clientId)
     return value
   }
 
@@ -93,7 +94,7 @@ export class WillBudget {
   #note(isOver: boolean, clientId: string): void {
     if (isOver && !this.#isOver) {
       this.#logger.warn(
-        'will budget in the coordination store exceeded: the leader cannot publish further wills if this node fails; raise sessions.storedWillBytesMax',
+        'will budget in the coordination store exceeded: if this node fails, further wills wait for the failover or restart; raise sessions.storedWillBytesMax',
         { event: 'will.budget-exceeded', clientId, storedWillBytesMax: this.#bytesMax },
       )
     }

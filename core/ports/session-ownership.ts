@@ -292,6 +292,8 @@ export interface SessionOwnership {
     will: WillRecord | undefined,
     dueAtMs?: number,
   ): Promise<boolean>
+  /** True if the will of the latest claim or `setWill` does not fit in the coordination store. The caller must keep it in the journal. */
+  isWillLeftOut(clientId: ClientId): boolean
   /**
    * Lazily stores a new Session Expiry Interval, such as one set by a DISCONNECT. Writes nothing if the
    * value is unchanged or ownership has been released in the meantime.

@@ -15,6 +15,8 @@ export interface ClientProfile {
   readonly expirySeconds: number
   readonly willDelaySeconds: number | undefined
   readonly isWillRetained?: boolean
+  /** The will's payload is padded with spaces to this length. */
+  readonly willBytes?: number
   /** MQTT 5's Maximum Packet Size. */
   readonly maximumPacketSize?: number
   /** The topic of a retained will ("offline"), and of a retained message ("online") that follows each CONNACK. */

@@ -10,13 +10,13 @@ const KEEP_ALIVE_SECONDS = 30
 
 /** Returns the will of the client's connection. Its payload identifies the connection. */
 export function willOf(
-  { clientId, statusTopic, willDelaySeconds }: ClientProfile,
+  { clientId, statusTopic, willDelaySeconds, willBytes = 0 }: ClientProfile,
   connectionNumber: number,
 ): WillRecord | undefined {
   if (willDelaySeconds === undefined) return undefined
   return {
     topic: statusTopic ?? `w/${clientId}`,
-    payload: `will:${clientId}:${connectionNumber}`,
+    payload: `will:${clientId}:${connectionNumber}`.padEnd(willBytes),
     delaySeconds: willDelaySeconds,
   }
 }

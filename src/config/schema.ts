@@ -274,7 +274,7 @@ export const configSchema = z.strictObject({
     storedWillBytesMax: integer(0, 2 ** 40)
       .default(67_108_864)
       .describe(
-        'maximum bytes of will messages that each worker keeps in the coordination store, so that the leader can publish them if the node fails',
+        'maximum bytes of will messages that each worker keeps in the coordination store, so that the leader can publish them if the node fails. Further wills are stored in the journal, and wait for the failover or restart',
       ),
     onStop: z
       .enum(['drain', 'keep'])

@@ -300,7 +300,7 @@ export function checkKnown(key: string, record: Uint8Array): void {
 export function encodeWill(key: string, will: WillRecord): Uint8Array {
   const { publication, messageExpirySeconds, delaySeconds } = will
   const bytes = allocate('will', 9 + publicationBytes(publication))
-  bytes.writeUInt8(bit(0, messageExpirySeconds !== undefined), 2)
+  bytes.writeUInt8(bit(0, messageExpirySeconds !== undefined) | bit(1, will.isLeftOut === true), 2)
   bytes.writeUInt32BE(messageExpirySeconds ?? 0, 3)
   bytes.writeUInt32BE(delaySeconds, 7)
   writePublication(bytes, 11, { ...publication, expiresAtMs: will.lostAtMs }) // older releases ignore a will's expiry
@@ -313,6 +313,7 @@ export function decodeWill(key: string, record: Uint8Array): WillRecord {
   return {
     publication: { ...publication, expiresAtMs: undefined },
     ...(publication.expiresAtMs !== undefined && { lostAtMs: publication.expiresAtMs }),
+    ...(hasBit(bytes.readUInt8(2), 1) && { isLeftOut: true }),
     messageExpirySeconds: hasBit(bytes.readUInt8(2), 0) ? bytes.readUInt32BE(3) : undefined,
     delaySeconds: bytes.readUInt32BE(7),
   }

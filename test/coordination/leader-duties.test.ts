@@ -264,9 +264,23 @@ describe('LeaderDuties', () => {
       assert.equal(cluster.firings.length, 1)
     })
 
-    it('counts a will that was too large to store, and does not publish it', async () => {
+    it('keeps the header of a journaled will during the time for a failover, and then deletes it with the record', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
       await cluster.own(b, 'x', { delay: 0, payloadBytes: 5000 })
+      b.kill()
+      await cluster.clock.advance(NOTICED_MS)
+      assert.equal(cluster.keysWith('/wills/').length, 1)
+      await cluster.clock.advance(60_000)
+      assert.deepEqual([cluster.keysWith('/wills/'), cluster.keysWith('/sessions/')], [[], []])
+      assert.deepEqual([cluster.firings, a.duties.stats.leftOut], [[], 0])
+    })
+
+    it('counts a will as lost of which release 0.7.0 has stored only the header', async () => {
+      const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
+      await cluster.own(b, 'x', { delay: 0, payloadBytes: 5000 })
+      const key = cluster.keys.will(b.nodeId, b.incarnation, 'x')
+      const value = cluster.service.state.get(key)?.value.slice(0, -1) ?? assert.fail('no will')
+      await cluster.write([{ type: 'put', key, value }])
       b.kill()
       await cluster.clock.advance(NOTICED_MS)
       assert.deepEqual(cluster.firings, [])

@@ -306,6 +306,14 @@ describe('SessionClaims', () => {
       assert.equal(a.logger.lines.filter(line => line.includes('storedWillBytesMax')).length, 1)
     })
 
+    it('reports the wills that it leaves out, and keeps a stored one whole when it is rewritten', async () => {
+      const token = await keep(a, 'c1', 1)
+      for (const number of [2, 3, 4]) await keep(a, `c${number}`, number)
+      await rig.settled(a.claims.wills.set('c1', token, willRecord(11), 5000))
+      assert.equal(rig.willOf('a', 100, 'c1'), 11)
+      assert.deepEqual([a.claims.wills.isLeftOut('c1'), a.claims.wills.isLeftOut('c3')], [false, true])
+    })
+
     it('is freed when wills are deleted or sessions are released', async () => {
       const token = await keep(a, 'c1', 1)
       const other = await keep(a, 'c2', 2)

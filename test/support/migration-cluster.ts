@@ -334,6 +334,7 @@ export class MigrationNode {
     return {
       claim: request => this.#claim(request),
       claimAtOnce: request => this.claims.claimAtOnce(request),
+      isWillLeftOut: clientId => this.claims.wills.isLeftOut(clientId),
       boundUser: clientId => this.claims.boundUser(clientId),
       release: (clientId, token) => this.claims.release(clientId, token),
       setWill: (clientId, token, will, dueAtMs) => this.claims.wills.set(clientId, token, will, dueAtMs),

@@ -179,6 +179,8 @@ export interface WillRecord {
   readonly delaySeconds: number
   /** The cluster time to which a lost session's will is backdated (PROTOCOL 11.7). Only the journal stores it. */
   readonly lostAtMs?: number | undefined
+  /** Set if the will did not fit in the coordination store, so that no other node can publish it. Only the journal stores it. */
+  readonly isLeftOut?: true
   /** Set only in the coordination store, so that the leader can apply the current ACL. Elsewhere the session has the identity. */
   readonly identity?: StoredIdentity | undefined
 }

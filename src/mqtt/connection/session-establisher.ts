@@ -165,6 +165,12 @@ export class SessionEstablisher {
     return expiryIntervalSeconds > 0 ? room.isFull : room.isExhausted
   }
 
+  /** A clean session needs the disk too if the coordination store could not take its will. */
+  #lacksSpaceForWill({ clientId, expiryIntervalSeconds }: ConnectRequest): boolean {
+    const { room, ownership } = this.#services
+    return expiryIntervalSeconds === 0 && room.isFull && ownership.isWillLeftOut(clientId)
+  }
+
   /** Returns false if the CONNECT was refused or deferred. For a session that this node does not own, the claim checks the binding. */
   #checkBinding(request: ConnectRequest, user: string): boolean {
     const { clientId, connection } = request
@@ -282,8 +288,11 @@ export class SessionEstablisher {
     if (request === undefined) this.#finishClaimWithoutClient(clientId, token, isResumable)
     else if (isFirstRound) this.#publishPreviousWill(request, token, isResumable)
     else {
+      // A claim that this CONNECT did not start has stored another will and expiry, which must be overwritten. The will comes first,
+      // because the session is journaled if it does not fit.
+      if (claimed !== request)
+        void this.#services.ownership.setWill(clientId, token, this.#storedWillOf(request))
       this.#establish(request, token, isResumable)
-      // A claim that this CONNECT did not start has stored another will and expiry, which must be overwritten.
       if (claimed !== request) this.#storeWillAndExpiry(clientId)
     }
   }
@@ -343,6 +352,7 @@ export class SessionEstablisher {
     if (held !== undefined) this.#held.replaceClient(held)
     // Checked after the claim, which brings an existing session here.
     else if (!this.#makeRoomIn(connection.tenant)) refuseConnect(request, 'tenant-full')
+    else if (this.#lacksSpaceForWill(request)) refuseConnect(request, 'full')
     if (connection.state === 'closed')
       return this.#finishClaimWithoutClient(clientId, token, decision === 'resume')
     if (held !== undefined && decision === 'resume') return this.#attach(request, held, token)
@@ -354,7 +364,7 @@ export class SessionEstablisher {
 
   #attach(request: ConnectRequest, session: Session, token: FencingToken): void {
     const { clientId, connection } = request
-    const { journal } = this.#services
+    const { journal, ownership } = this.#services
     const previousWill = session.will
     session.token = token
     session.isClaimed = true
@@ -365,7 +375,7 @@ export class SessionEstablisher {
     session.limitPacketSize(request.packetBytesMax)
     session.identify(connection.username, connection.grant?.rules)
     this.#held.put(session)
-    if (session.expiryIntervalSeconds > 0 || session.isJournaled) {
+    if (session.expiryIntervalSeconds > 0 || session.isJournaled || ownership.isWillLeftOut(clientId)) {
       session.isJournaled = true
       journal.putSession(session.record())
     }

@@ -39,7 +39,7 @@ interface DepartureComponents extends SessionComponents {
 
 type DepartureServices = Pick<
   MqttServices,
-  'journal' | 'forwarder' | 'router' | 'barrier' | 'reader' | 'repeats' | 'willStorage' | 'logger' | 'clock'
+  'journal' | 'forwarder' | 'router' | 'barrier' | 'reader' | 'repeats' | 'logger' | 'clock'
 >
 
 export class SessionDepartures implements DepartingSessions {
@@ -306,11 +306,12 @@ export class SessionDepartures implements DepartingSessions {
   }
 
   forget(clientId: ClientId, wasTaken = false): void {
-    const session = this.#components.held.get(clientId)
+    const { held, wills } = this.#components
+    const session = held.get(clientId)
     if (session?.departure === undefined) return
-    if (wasTaken && session.departure.isHandedOver !== true && this.#services.willStorage.mayBeOnlyHere())
-      this.#components.wills.report(session, 'lost')
-    this.#components.held.end(session)
+    if (wasTaken && session.departure.isHandedOver !== true && wills.mayBeOnlyHere(session))
+      wills.report(session, 'lost')
+    held.end(session)
   }
 
   close(): void {

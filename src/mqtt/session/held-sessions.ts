@@ -258,7 +258,7 @@ export class HeldSessions implements SessionHolder {
     if (session === undefined || this.#services.queues?.disown(clientId) === true) return
     this.#abortConnect(clientId)
     if (!hasConsented && session.departure === undefined) {
-      const mayBeUnpublished = session.isClaimed || this.#services.willStorage.mayBeOnlyHere()
+      const mayBeUnpublished = session.isClaimed || this.#wills.mayBeOnlyHere(session)
       this.#wills.report(session, mayBeUnpublished ? 'lost' : 'cancelled')
     }
     this.stopServing(session)

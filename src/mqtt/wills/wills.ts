@@ -108,7 +108,7 @@ export class Wills {
   arm(session: Session, will: Will | undefined): void {
     if (will === undefined && session.will === undefined) return
     this.#leaveState(session)
-    this.#save(session, will)
+    this.#save(session, will && this.#withLeftOut(session, will))
     this.store(session)
     this.noteServing()
     this.#pause?.connectedSince.add(session)
@@ -188,6 +188,13 @@ export class Wills {
     if (isEnded || this.#claims.has(clientId)) return
     const stored = this.storedOf(session)
     void this.#services.ownership.setWill(clientId, token, stored?.will, stored?.dueAtMs)
+    const will = session.will && this.#withLeftOut(session, session.will)
+    if (will !== session.will) this.#save(session, will)
+  }
+
+  /** True if other nodes may have been unable to publish the will of a session that they took from an earlier incarnation. */
+  mayBeOnlyHere({ will }: Session): boolean {
+    return will?.isLeftOut === true || this.#services.willStorage.mayBeOnlyHere()
   }
 
   /** Call when the journal is loaded, with the time of its newest retained message; 0 if it has none, as on a replica. */
@@ -272,6 +279,11 @@ export class Wills {
     this.#due.delete(session)
     this.#paced.delete(session)
     this.#unconfirmed.delete(session)
+  }
+
+  #withLeftOut({ clientId }: Session, will: Will): Will {
+    const isNew = will.isLeftOut !== true && this.#services.ownership.isWillLeftOut(clientId)
+    return isNew ? { ...will, isLeftOut: true } : will
   }
 
   #save(session: Session, will: Will | undefined): void {

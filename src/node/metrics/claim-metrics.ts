@@ -48,7 +48,7 @@ export function claimMetrics(stats: Readonly<ClaimStats>): Metric[] {
     ...counters(() => stats, {
       willsLeftOut: [
         'wills_not_kept',
-        'Will messages not stored in the coordination store because they are too large or exceed sessions.storedWillBytesMax.',
+        'Will messages stored in the journal instead of the coordination store, because they are too large or exceed sessions.storedWillBytesMax.',
       ],
       rewritesDropped: [
         'claims_rewrites_dropped',

@@ -241,7 +241,7 @@ export function nodeMetrics(broker: CoreParts, unlinkedCount: () => number): Met
       ],
       leftOut: [
         'leader_wills_lost',
-        'Wills of dead nodes that were lost because they were too large for the coordination store.',
+        'Wills that were lost because a dead node of release 0.7.0 or earlier could not fit them in the coordination store.',
       ],
       keysDeleted: ['leader_keys_deleted', 'Left-over keys of dead nodes deleted by this node as leader.'],
       compactions: ['leader_compactions', 'Compactions of the coordination store by this node as leader.'],

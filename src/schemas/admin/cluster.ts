@@ -66,7 +66,9 @@ const leaderSchema = responseSchema('The leader of the cluster.', {
       bucketsRead: z.number().describe('Buckets of session records read; a full pass has 4096.'),
       sessionsEnded: z.number().describe('Ended sessions of dead nodes whose records were deleted.'),
       willsPublished: z.number().describe('Wills of clients of dead nodes, repeats included.'),
-      willsLeftOut: z.number().describe('Wills skipped because they were too large to store.'),
+      willsLeftOut: z
+        .number()
+        .describe('Wills lost because a node of release 0.7.0 or earlier could not store them.'),
       keysDeleted: z.number().describe('Obsolete keys deleted.'),
       compactions: z.number(),
       compactionsFailed: z.number(),

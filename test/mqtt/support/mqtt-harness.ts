@@ -60,6 +60,10 @@ export class SteeredOwnership implements SessionOwnership {
     return undefined
   }
 
+  isWillLeftOut(): boolean {
+    return false
+  }
+
   boundUser(clientId: ClientId): string | undefined {
     return this.#owned.has(clientId) ? this.#users.get(clientId) : undefined
   }
