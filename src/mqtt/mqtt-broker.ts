@@ -22,6 +22,7 @@ import { QueueTrimmer } from './session/queue-trimmer.ts'
 import { sessionBacklogs, type SessionSweeper } from './session/message-expiry.ts'
 import { QueueReader } from './session/queue-reader.ts'
 import { OutputScheduler } from './connection/output-scheduler.ts'
+import { FailedPublishes } from './connection/failed-publishes.ts'
 import { RefusedRequests } from './connection/refused-requests.ts'
 import { OverlappingSubscriptions } from './session/overlapping-subscriptions.ts'
 import { RetainedRepeats } from './retained/retained-repeats.ts'
@@ -131,6 +132,7 @@ export class MqttBroker {
       decoder: new PublishDecoder(options.topicLevelsMax),
       encoder: new PublishEncoder(),
       refused: new RefusedRequests(ports.clock, ports.logger, ports.events),
+      failedPublishes: new FailedPublishes(ports, stats),
       overRateLimit: new ClientWarning(
         ports,
         'clients exceed the rate limit (limits.publishesPerSecond or limits.publishBytesPerSecond); they are throttled or refused according to limits.publishExcess',

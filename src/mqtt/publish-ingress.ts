@@ -407,7 +407,7 @@ export class PublishIngress {
   #allowQueueRefusal(source: PublishSource, slot: AcknowledgementSlot): void {
     slot.refuse = why => {
       if (source.message === 'new') this.#services.stats.publishesUnqueued++
-      slot.fail((why === 'full' ? refusals.queueFull : refusals.queueUnknown).reasonCode)
+      slot.fail(why === 'full' ? refusals.queueFull : refusals.queueUnknown)
     }
   }
 

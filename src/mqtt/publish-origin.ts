@@ -26,10 +26,8 @@ export interface PublishSource {
   readonly skipsPipeline?: true
 }
 
-/** Wills cannot be refused, and an MQTT 3 client only by disconnecting it. */
 export const sources = {
   client: { kind: 'client', message: 'new', retainRefusal: 'acknowledged', queueRefusal: 'unretained' },
-  mqtt3Client: { kind: 'client', message: 'new', retainRefusal: 'acknowledged', queueRefusal: 'never' },
   link: {
     kind: 'link',
     skipsPipeline: true,

@@ -4,6 +4,7 @@ import { reason } from './reason-codes.ts'
 export type { Refusal }
 
 const refusal = (reasonCode: number, detail: string): Refusal => ({ reasonCode, detail })
+const failure = (reasonCode: number, detail: string): Refusal => ({ reasonCode, detail, isFailure: true })
 
 /** The refusals that have a fixed text. Callers may compare them by identity. */
 export const refusals = {
@@ -23,7 +24,7 @@ export const refusals = {
     'a backlog is at its share of the disk, or a node is low on disk space or memory; retry later',
   ),
   queueFull: refusal(reason.quotaExceeded, 'the queue is full; retry later'),
-  queueUnknown: refusal(reason.topicNameInvalid, 'the queue does not exist; create it first'),
+  queueUnknown: failure(reason.topicNameInvalid, 'the queue does not exist; create it first'),
   connectorQueue: refusal(reason.notAuthorized, 'the topic belongs to the queue of a connector'),
   invalidDelay: refusal(
     reason.topicNameInvalid,
@@ -43,11 +44,11 @@ export const refusals = {
     'the topic is for acknowledgements, and the message does not name a delivery that it can settle',
   ),
   hookFailed: {
-    ...refusal(reason.implementationSpecificError, "the onPublish hook failed; see the node's log"),
+    ...failure(reason.implementationSpecificError, "the onPublish hook failed; see the node's log"),
     isPolicy: true,
   },
   hookBusy: {
-    ...refusal(reason.quotaExceeded, 'the onPublish hook is too slow; retry later'),
+    ...failure(reason.quotaExceeded, 'the onPublish hook is too slow; retry later'),
     isPolicy: true,
   },
 } as const

@@ -144,7 +144,7 @@ describe('PublishIngress', function () {
 
   type Name = keyof typeof publishers
   const all = Object.keys(publishers) as Name[]
-  const unanswered: Name[] = ['mqtt3', 'will', 'failedNodeWill']
+  const unanswered: Name[] = ['will', 'failedNodeWill']
   const queues: Name[] = ['republish', 'transfer']
   const unrefusable: Name[] = ['will', 'failedNodeWill', 'transfer']
 

@@ -74,7 +74,7 @@ export class LookupQueue {
       this.#waiting.shift()
       this.#byteCount -= queuedBytes(message)
       const refusal = this.#publish(message, slot)
-      if (refusal !== undefined) slot.fail(refusal.reasonCode)
+      if (refusal !== undefined) slot.fail(refusal)
       slot.settle()
       this.#isPaused = slot.isFull
     }

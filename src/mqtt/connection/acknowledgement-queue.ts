@@ -7,6 +7,7 @@
  *
  * PUBREL packets have an order of their own [MQTT-4.6.0-4]. They continue deliveries to the client, which must not wait for its publishes.
  */
+import type { Refusal } from '../../../core/ports/local-publisher.ts'
 import type { Acceptance, HeldPublisher, HoldFilters } from '../../../core/ports/routing.ts'
 import { limits } from '../../../core/limits.ts'
 import { packetType } from '../wire/packet-types.ts'
@@ -21,7 +22,7 @@ interface AcknowledgementOwner {
   /** Called when a slow subscriber starts or stops delaying a slot's acknowledgement. */
   onBackpressureChanged(): void
   /** Called when a slot has been given an error code. */
-  onRefused?(slot: AcknowledgementSlot): void
+  onRefused?(slot: AcknowledgementSlot, refusal: Refusal): void
 }
 
 /** The pending response to one packet. */
@@ -31,6 +32,7 @@ export class AcknowledgementSlot implements Acceptance {
   readonly packetId: number
   bytes: Uint8Array | undefined
   reasonCode = 0
+  refusal: Refusal | undefined
   /** Payload size of the PUBLISH that this slot acknowledges. */
   payloadBytes = 0
   /** Journal sequence that must be committed before the response is sent. */
@@ -66,9 +68,10 @@ export class AcknowledgementSlot implements Acceptance {
     this.#queue.payloadBytes += byteCount
   }
 
-  fail(reasonCode: number): void {
-    this.reasonCode = reasonCode
-    this.#queue.owner.onRefused?.(this)
+  fail(refusal: Refusal): void {
+    this.refusal = refusal
+    this.reasonCode = refusal.reasonCode
+    this.#queue.owner.onRefused?.(this, refusal)
   }
 
   expect(): void {

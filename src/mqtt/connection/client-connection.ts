@@ -34,7 +34,8 @@ import { encodeDisconnect, encodeFaultConnack } from '../wire/control-encoder.ts
 import { PacketFramer, type PacketSink, type SinkAction } from '../wire/packet-framer.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
 import { sources, type PublishOrigin, type PublishSource } from '../publish-origin.ts'
-import { endRefusedExchange } from '../handlers/acknowledgement.ts'
+import type { Refusal } from '../publish-refusals.ts'
+import { handleRefusal } from '../handlers/refusal.ts'
 import { reportInput } from './input-pattern.ts'
 import { ConnectionOutput } from './connection-output.ts'
 import type { ClosingCause, ConnectionTerms, DisconnectOptions } from './connection-roles.ts'
@@ -133,7 +134,6 @@ export class ClientConnection
   }
 
   get source(): PublishSource {
-    if (this.version < 5) return sources.mqtt3Client
     return this.link === undefined ? sources.client : sources.link
   }
 
@@ -373,8 +373,8 @@ export class ClientConnection
     this.services.sessions.onConnectionClosed(this, detail, withWill)
   }
 
-  onRefused(slot: AcknowledgementSlot): void {
-    endRefusedExchange(this, slot)
+  onRefused(slot: AcknowledgementSlot, refusal: Refusal): void {
+    handleRefusal(this, slot, refusal)
   }
 
   #feed(chunk: Uint8Array): void {

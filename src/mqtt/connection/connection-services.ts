@@ -8,6 +8,7 @@ import type { RetainedMessages } from '../retained/retained-messages.ts'
 import type { Session } from '../session/session.ts'
 import type { ConnectLimits } from './connect-limits.ts'
 import type { ConnectRequest } from './connect-request.ts'
+import type { FailedPublishes } from './failed-publishes.ts'
 import type { RefusedRequests } from './refused-requests.ts'
 import type { PublishIngress } from '../publish-ingress.ts'
 import type { OwnPublications } from '../own-publications.ts'
@@ -22,6 +23,7 @@ export interface ConnectionServices extends MqttServices {
   readonly lingering: Set<MemoryHolder>
   readonly retained: RetainedMessages
   readonly refused: RefusedRequests
+  readonly failedPublishes: FailedPublishes
   /** Absent if the MQTT layer is assembled without support for durable queues. */
   readonly queues?: QueuePort | undefined
   readonly links?: Pick<InboundLinks, 'accept'> | undefined

@@ -77,7 +77,7 @@ export class DelayedIngress {
     slot.refuse = why => {
       this.#services.stats.publishesUnqueued++
       const refusal = why === 'full' ? refusals.delayQueueFull : refusals.delayQueueUnrouted
-      slot.fail(this.refuse(origin, topic, refusal).reasonCode)
+      slot.fail(this.refuse(origin, topic, refusal))
     }
   }
 

@@ -4,7 +4,6 @@ import type { SinkAction } from '../wire/packet-framer.ts'
 import { readAcknowledgement } from '../wire/acknowledgement-codec.ts'
 import { packetType, type PacketFault } from '../wire/packet-types.ts'
 import type { Connection } from './connection.ts'
-import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts'
 
 /**
  * Handles PUBACK, PUBREC and PUBCOMP for outbound messages, and PUBREL for inbound ones (MQTT 5 section 4.3). They
@@ -79,20 +78,4 @@ export function applyAcknowledgement(
 /** Returns a fault that closes the connection ([MQTT-4.13.1-1]; [MQTT-4.8.0-1] of 3.1.1). The exchange continues if the session resumes. */
 function unexpectedAcknowledgement(name: string): PacketFault {
   return protocolError(`${name} for a message that expects a different acknowledgement`)
-}
-
-/**
- * Call after `slot` has been given an error code. A PUBREC with an error code ends the QoS 2 exchange, so the next PUBLISH with its packet
- * identifier is a new message [MQTT-4.3.3-9]. MQTT 3 has no error codes: its exchange still ends with PUBREL.
- */
-export function endRefusedExchange(connection: Connection, slot: AcknowledgementSlot): void {
-  const { session, services, version } = connection
-  if (slot.packetType !== packetType.pubrec || version < 5 || session === undefined) return
-  // A peer's refusal can arrive after the connection has closed, when the receipt may belong to a later PUBLISH.
-  if (connection.state === 'closed' && session.publications.receipt(slot.packetId)?.acceptance !== slot)
-    return
-  session.publications.releaseReceived(slot.packetId)
-  connection.openReceives?.delete(slot.packetId)
-  // Wait for the commit, even of an earlier release: a receipt restored after a crash would make the next message look like a duplicate.
-  if (session.isJournaled) slot.requireCommitted(services.journal.appended)
 }

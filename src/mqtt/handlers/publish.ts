@@ -11,10 +11,9 @@ import { PublishGate } from '../connection/publish-gate.ts'
 import { malformed, protocolError, reason } from '../reason-codes.ts'
 import { isPadded, type SinkAction } from '../wire/packet-framer.ts'
 import { packetType, type PacketFault } from '../wire/packet-types.ts'
-import { lacksSpace, refusals, type Refusal } from '../publish-refusals.ts'
+import { refusals, type Refusal } from '../publish-refusals.ts'
 import type { Connection } from './connection.ts'
-
-const NO_RESPONSE = new Uint8Array()
+import { retryIfFailed } from './refusal.ts'
 
 /**
  * Handles PUBLISH:
@@ -25,7 +24,7 @@ const NO_RESPONSE = new Uint8Array()
  * 3. Opens a slot for the PUBACK or PUBREC and detects QoS 2 duplicates.
  * 4. `PublishIngress.publish` retains the message and routes it to local sessions and subscribed nodes.
  * 5. Acknowledges only after the journal has committed and those nodes have accepted, or their outboxes hold the message
- *    (acknowledgement-queue.ts).
+ *    (acknowledgement-queue.ts). For a refused message, see refusal.ts.
  */
 export function handlePublish(
   connection: Connection,
@@ -81,7 +80,8 @@ export function handlePublish(
     const publication = verdict === 'dropped' ? undefined : (verdict ?? copyPublication(connection, topic))
     if (qos === 2) routeExactlyOnce(connection, publication, slot)
     else if (publication !== undefined) route(connection, publication, slot)
-  } else slot.fail(verdict.reasonCode)
+  } else slot.fail(verdict)
+  if (connection.version < 5) retryIfFailed(connection, slot, topic)
   connection.scheduleFlush()
   if (!slot.isFull) return 'continue'
   connection.awaitWake()
@@ -134,18 +134,14 @@ function hookVerdictOf(
   topic: string,
   refusal: Refusal | 'dropped' | undefined,
 ): HookVerdict | 'pending' | 'disconnect' {
-  const { qos } = connection.services.decoder
   const receipt = receiptOf(connection)
   const isSettled = receipt !== undefined && !mustRepeat(receipt)
   const verdict =
     refusal ?? connection.hookVerdict ?? (isSettled ? 'dropped' : callHook(connection, hook, topic))
   if (verdict === 'pending') return verdict
   connection.hookVerdict = undefined
-  if (qos === 0 || isPublication(verdict)) return verdict
-  // Disconnecting makes the client try again. MQTT 3 has no negative acknowledgement to do so.
-  if (receipt === undefined)
-    return verdict === refusals.hookBusy && connection.version < 5 ? 'disconnect' : verdict
-  // A retransmission cannot be refused, because some subscribers may have the message.
+  if (receipt === undefined || isPublication(verdict)) return verdict
+  // A retransmission cannot be refused, because some subscribers may have the message. Disconnecting makes the client try again.
   return verdict === refusals.hookBusy || verdict === refusals.hookFailed ? 'disconnect' : 'dropped'
 }
 
@@ -291,21 +287,7 @@ function route(connection: Connection, publication: Publication, slot: Acknowled
     link === undefined
       ? services.ingress.publish(connection, publication, slot)
       : link.publish(publication, slot)
-  if (refusal === undefined) return
-  slot.fail(refusal.reasonCode)
-  if (lacksSpace(refusal) && connection.version < 5) disconnectUnacknowledged(connection, slot, refusal)
-}
-
-/**
- * Refuses a message in MQTT 3, which has no negative acknowledgement. The earlier messages are acknowledged first; otherwise the client
- * would resend them, and subscribers would get duplicates, with every attempt.
- */
-function disconnectUnacknowledged(connection: Connection, slot: AcknowledgementSlot, refusal: Refusal): void {
-  const { reasonCode, detail } = refusal
-  slot.bytes = NO_RESPONSE
-  slot.afterwards = () => connection.services.clock.defer(() => connection.disconnect(reasonCode, detail))
-  // This hold is never released, so that no later message overtakes the refused one.
-  connection.openSlot(0, 0, NO_RESPONSE).hold([])
+  if (refusal !== undefined) slot.fail(refusal)
 }
 
 /** Copies the packet's bytes, so that a queued message does not keep the whole network chunk alive. */

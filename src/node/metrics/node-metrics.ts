@@ -110,6 +110,10 @@ export function nodeMetrics(broker: CoreParts, unlinkedCount: () => number): Met
         'mqtt_publishes_over_limit',
         'PUBLISH packets refused with 0x97 Quota exceeded, or dropped at QoS 0, because the client exceeded a publish rate limit.',
       ],
+      publishesAbandoned: [
+        'mqtt_publishes_abandoned',
+        'Messages of MQTT 3 clients that were acknowledged and discarded, because a hook or rule failed at every attempt, or their queue or delay connector did not exist.',
+      ],
       publishesUnqueued: [
         'mqtt_publishes_unqueued',
         'PUBLISH packets addressed to a durable queue that were refused because it was full (0x97) or not declared (0x90).',

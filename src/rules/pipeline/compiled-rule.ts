@@ -90,7 +90,7 @@ export class CompiledRule {
     } catch (error) {
       result = 'error'
       detail = errorMessage(error)
-      if (!this.#skipsErrors) end = ruleRefusal(this.name, 'error', detail)
+      if (!this.#skipsErrors) end = { ...ruleRefusal(this.name, 'error', detail), isFailure: true }
     }
     if (steps === undefined) this.#count(scope, result, detail)
     else steps.push({ rule: this.name, action: this.action, result, detail })

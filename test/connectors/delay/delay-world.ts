@@ -17,6 +17,7 @@ class PacketClient {
   /** The reason codes of its PUBACK, PUBREC and SUBACK packets. */
   readonly codes: number[] = []
   connackCode: number | undefined
+  isClosed = false
   readonly send: (packet: Packet) => void
   readonly drop: () => void
   #packetId = 0
@@ -36,7 +37,10 @@ class PacketClient {
       if (this.#withheld === undefined) this.send(response)
       else this.#withheld.push(response)
     })
-    const socket = node.dial({ onData: chunk => packets.parse(Buffer.from(chunk)), onClose: () => undefined })
+    const socket = node.dial({
+      onData: chunk => packets.parse(Buffer.from(chunk)),
+      onClose: () => (this.isClosed = true),
+    })
     assert.ok(socket, `${node.nodeId} is down`)
     this.send = packet => socket.send(generate(packet, { protocolVersion }))
     this.drop = () => socket.end()

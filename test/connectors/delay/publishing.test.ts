@@ -142,9 +142,11 @@ describe('A message to $delayed/N/TOPIC', function () {
       for (const topic of ['a', 'b', 'refused']) publisher.publish(`$delayed/4/${topic}`, payload)
       await delay.pass(0.1)
       local.publish('$delayed/4/refused', payload, { retain: true })
-      mqtt3.publish('$delayed/4/dropped', payload)
+      mqtt3.publish('$delayed/4/refused', payload)
+      local.publish('$delayed/4/dropped', payload, { qos: 0 })
       await delay.pass(1)
       assert.deepEqual([publisher.codes, local.codes, delay.status.queue.dropped], [[0, 0, 0x97], [0x97], 1])
+      assert.deepEqual([mqtt3.codes, mqtt3.isClosed], [[], true])
       assert.equal(delay.logged('was refused: the delay connector is full').length, 2)
       assert.equal(delay.logged('delayed messages were dropped').length, 1)
 
