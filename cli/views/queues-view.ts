@@ -1,5 +1,6 @@
 import type { QueuesView, QueueView, RedriveView, RepublishView } from '../../src/schemas/admin/queues.ts'
 import type { QueuePause } from '../../core/ports/queues.ts'
+import { defaultDeadLettersOf } from '../../core/queues/dead-letter-queue.ts'
 import { sumCounters } from '../../core/queues/queue-partitions.ts'
 import { counted } from '../../core/plural.ts'
 import { indentedTable, itemTable, printableName } from './table.ts'
@@ -57,13 +58,19 @@ function pauseText({ reason, nodeIds }: QueuePause): string {
   return `waiting for earlier messages from ${nodeIds.join(', ')}; start a node that is down, or run grapevine nodes forget if it is permanently lost`
 }
 
+const AT_SHARE = {
+  consumed: 'refuses publishers',
+  streamed: 'is trimmed as a stream log',
+  'dead-letters': 'drops its oldest dead letters',
+}
+
 export function renderQueue(queue: QueueView): string {
   const { name, filters, maxBytes, maxAgeMs, inflightMax, ackTimeoutMs, attemptsMax, deadLetters, status } =
     queue
   const { ordered, ackTopics, partitions, deliveriesMax } = queue
   const deliveries =
     deliveriesMax === undefined ? '' : ` or ${counted(deliveriesMax, 'delivery', 'deliveries')}`
-  const atShare = queue.usage === 'streamed' ? 'is trimmed as a stream log' : 'refuses publishers'
+  const atShare = AT_SHARE[queue.usage ?? 'consumed']
   const size =
     queue.sharesDisk === true
       ? `${atShare} at its share of the disk, now ${maxBytes} bytes`
@@ -78,7 +85,7 @@ export function renderQueue(queue: QueueView): string {
     [
       'dead letters',
       deadLetters === undefined
-        ? 'none: messages are retried indefinitely'
+        ? `on rejection, to ${defaultDeadLettersOf(name)}; other failures are retried indefinitely`
         : `after ${counted(attemptsMax, 'attempt')}${deliveries}, to ${deadLetters}`,
     ],
   ]

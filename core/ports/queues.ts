@@ -16,8 +16,11 @@ export interface QueueDeclaration {
    * Without it, the queue may grow to its share of the disk (PROTOCOL 1.17).
    */
   readonly maxBytes?: number | undefined
-  /** `consumed` once a client has consumed the queue; `streamed` while clients have only read it as a stream; absent until either. */
-  readonly usage?: 'consumed' | 'streamed' | undefined
+  /**
+   * `consumed` once a client has consumed the queue; `streamed` while clients have only read it as a stream; absent until either.
+   * `dead-letters` for a default dead-letter queue, however clients use it.
+   */
+  readonly usage?: 'consumed' | 'streamed' | 'dead-letters' | undefined
   /** Older messages expire. Undefined means no age limit. */
   readonly maxAgeMs?: number | undefined
   /** Maximum number of unacknowledged messages per consumer. Does not apply to stream readers. */
@@ -32,7 +35,7 @@ export interface QueueDeclaration {
   readonly ackTopics?: boolean | undefined
   /** If true, messages with the same key are processed in order, and one at a time unless the queue is a connector's. */
   readonly ordered?: boolean | undefined
-  /** The queue that dead letters go to. */
+  /** The queue that dead letters go to. Without it, rejected messages go to the queue's default dead-letter queue. */
   readonly deadLetters?: string | undefined
   /** Number of partitions, which may be on different nodes. Default: 1. */
   readonly partitions?: number | undefined
@@ -327,7 +330,7 @@ export interface ConnectorDefinition {
   readonly partitions: number
   readonly maxBytes?: number | undefined
   readonly maxAgeMs?: number | undefined
-  /** The queue for rejected messages. Without it they are dropped and counted. */
+  /** The queue for rejected messages. Without it they go to the connector's default dead-letter queue. */
   readonly deadLetters?: string | undefined
   /** True to send messages that arrived through a cluster link too. */
   readonly includeRemote?: boolean | undefined

@@ -11,6 +11,11 @@ export interface WebhookMember {
   isMigrating(): boolean
   /** The ready members on other machines that can take events. */
   peers(): readonly NodeId[]
+  /**
+   * Stores rejected events in the webhook's default dead-letter queue. Resolves to false if that must be tried again later; the queue
+   * detects the events that it already has by `batchId` and their index.
+   */
+  deadLetter(webhook: string, batchId: string, events: readonly Uint8Array[]): Promise<boolean>
 }
 
 /** The events that wait for webhook receivers in a broker's journal (PROTOCOL 19.5). */
@@ -21,6 +26,8 @@ export interface WebhookBacklogs {
   start(member: WebhookMember): void
   /** True if a webhook that `DiskShare.refuses` wants the messages of this topic. */
   refuses(topic: string): boolean
+  /** Appends a dead letter's event to its backlog, and commits it. Resolves to false if this member lacks the webhook, or has no space. */
+  redrive(webhook: string, event: Uint8Array): Promise<boolean>
   /** The webhooks whose events a drain must wait for. */
   readonly awaited: readonly string[]
   metrics(): readonly Metric[]

@@ -13,7 +13,8 @@ const PREFIX = '$queue/'
 const STREAM_PREFIX = '$stream/'
 /** Prefix of the id of the session that stores a queue. No client id can contain U+0000 [MQTT-1.5.4-2]. */
 const SESSION_PREFIX = '\u0000'
-const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/
+export const QUEUE_NAME_LENGTH_MAX = 64
+const NAME = new RegExp(`^[A-Za-z0-9][A-Za-z0-9._-]{0,${QUEUE_NAME_LENGTH_MAX - 1}}$`)
 const GROUP_MARK = '@'
 const RESIZE_MARKER = '$grown'
 /**

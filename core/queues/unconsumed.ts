@@ -1,4 +1,5 @@
 import type { QueueDeclaration, QueueStatus } from '../ports/queues.ts'
+import { isDefaultDeadLetters } from './dead-letter-queue.ts'
 
 export type PartitionBacklog = Pick<QueueStatus, 'name' | 'messages' | 'consumers'>
 
@@ -14,6 +15,8 @@ export function unconsumedQueues(
   const stalled = new Set<string>()
   for (const { name, messages, consumers } of partitions)
     if (messages > 0 && consumers.every(({ isSilent }) => isSilent)) stalled.add(name)
-  const names = declared.filter(({ connector }) => connector === undefined).map(({ name }) => name)
+  const names = declared
+    .filter(queue => queue.connector === undefined && !isDefaultDeadLetters(queue))
+    .map(({ name }) => name)
   return new Set(names.filter(name => stalled.has(name) && !deadLetterQueues.has(name)))
 }

@@ -316,8 +316,8 @@ groups:
           summary: 'connector {{ $labels.connector }} on {{ $labels.instance }} has dropped messages'
           runbook: A connector is backing up
       - alert: GrapevineDeadLetters
-        expr: increase(grapevine_queue_dead_letters_total[10m]) > 0 or grapevine_queue_messages_parked > 0
+        expr: increase(grapevine_queue_dead_letters_total[10m]) > 0 or grapevine_queue_messages_parked > 0 or increase(grapevine_webhook_events_rejected_total[10m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: durable queues on {{ $labels.instance }} have dead-lettered or parked messages
-          runbook: A durable queue is backing up
+          summary: queues, connectors or webhooks on {{ $labels.instance }} have dead-lettered or parked messages
+          runbook: Messages were dead-lettered

@@ -35,11 +35,7 @@ export function connectorMetrics(status: ConnectorStatus): Metric[] {
     metric('sent_total', queue.done, 'Messages that the destination accepted.'),
     metric('failures_total', failures, 'Failed attempts to connect or to send; each is retried.'),
     metric('rejected_total', queue.refused, 'Messages that the destination rejected permanently.'),
-    metric(
-      'dropped_total',
-      queue.dropped,
-      'Messages dropped for lack of space, or rejected without a dead-letter queue.',
-    ),
+    metric('dropped_total', queue.dropped, 'Messages dropped for lack of space.'),
     metric('expired_total', queue.expired, 'Messages that expired in the backlog.'),
     metric('imported_total', imported, 'Inbound messages that a bridge published in this cluster.'),
     metric('imports_dropped_total', importsDropped, 'Inbound messages that a bridge dropped.'),

@@ -18,6 +18,8 @@ interface Observations {
   readonly connectors?: readonly ConnectorView[]
   /** The names of the queues that have messages and no consumer. */
   readonly unconsumed?: readonly string[]
+  /** The number of messages in each default dead-letter queue that has any. */
+  readonly deadLetters?: ReadonlyMap<string, number>
 }
 
 const KIND_ORDER = Object.keys(WARNING_KINDS)
@@ -34,6 +36,7 @@ export function clusterWarnings(observations: Observations): HealthWarning[] {
     ...accessWarnings(cluster),
     ...(etcd === undefined ? [] : managedEtcdWarnings(etcd)),
     ...queueWarnings(unconsumed),
+    ...deadLetterWarnings(observations.deadLetters),
     ...connectors.flatMap(connectorWarnings),
   ].sort((a, b) => isCritical(b) - isCritical(a) || KIND_ORDER.indexOf(a.kind) - KIND_ORDER.indexOf(b.kind))
 }
@@ -120,6 +123,14 @@ function queueWarnings(queues: readonly string[]): HealthWarning[] {
   const subject = queues.length === 1 ? `queue ${nodeList(queues)} has` : `queues ${nodeList(queues)} have`
   const message = `${subject} messages and no responsive consumer: start one before the queue is full; see grapevine queues`
   return [{ ...warningOf('queue-unconsumed', [], message), queues: [...queues] }]
+}
+
+function deadLetterWarnings(counts: Observations['deadLetters']): HealthWarning[] {
+  if (counts === undefined || counts.size === 0) return []
+  const queues = [...counts.keys()].sort()
+  const total = counts.values().reduce((sum, count) => sum + count)
+  const message = `${counted(total, 'dead letter')} in ${nodeList(queues)}: fix the consumer or destination, then run grapevine queues redrive NAME; grapevine queues delete NAME discards them`
+  return [{ ...warningOf('dead-letters', [], message), queues }]
 }
 
 function connectorWarnings({ name, state, messages, oldestMs, partitions }: ConnectorView): HealthWarning[] {

@@ -43,6 +43,7 @@ export const WARNING_KINDS = {
   'etcd-certificate': warning('GrapevineEtcdCertificateExpires', 'an-etcd-certificate-expires'),
   'sessions-ended-early': warning('GrapevineSessionsEndedEarly', 'offline-sessions-end-early'),
   'queue-unconsumed': warning('GrapevineQueueIdle', 'a-durable-queue-is-backing-up'),
+  'dead-letters': warning('GrapevineDeadLetters', 'messages-were-dead-lettered'),
   'connector-failing': warning('GrapevineConnectorFailing', 'a-connector-is-backing-up'),
   'settings-differ': warning('GrapevineSettingsDiffer', 'settings-differ-between-nodes'),
   configuration: warning('GrapevineConfiguration', 'the-configuration-needs-attention'),

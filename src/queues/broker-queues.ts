@@ -1,5 +1,6 @@
 /** Durable queues on one node: the declarations, the queues that it owns, and connections to queues on other nodes. */
-import { QueueRecords } from './queue-records.ts'
+import { DefaultDeadLetters } from './default-dead-letters.ts'
+import { QueueRecords, type NewQueue } from './queue-records.ts'
 import type { Coordinator } from '../../coordination/coordinator.ts'
 import type { CoordinationContext } from '../../coordination/coordination-context.ts'
 import { decodeOwnership, type StoredOwnership } from '../../coordination/records/session-record.ts'
@@ -63,6 +64,7 @@ interface QueuePorts extends CoordinationContext {
   readonly barrier: MqttServices['barrier']
   readonly diskShare: MqttServices['diskShare']
   readonly configured: readonly QueueOptions[]
+  readonly webhooks: RedrivePorts['webhooks']
   readonly routing: Pick<ResizerPorts, 'router' | 'local' | 'forwarder' | 'offlineIncarnations'> & {
     readonly remote: RemoteIndex
   }
@@ -76,6 +78,7 @@ export class BrokerQueues implements QueueControl, Feature {
   /** Connects consumers inside this process to queues on any node. */
   readonly connector: QueueConnections
   readonly clients: ClientQueues
+  readonly deadLetters: DefaultDeadLetters
   /** Called when a partition opens here or is updated, and without a dispatcher when it closes other than by `stop`. */
   onPartitionChanged: (name: string, dispatcher: QueueDispatcher | undefined) => void = () => undefined
   readonly #ports: QueuePorts
@@ -120,6 +123,13 @@ export class BrokerQueues implements QueueControl, Feature {
       partitions: this.partitionConnections,
       partsOf: name => this.records.partsOf(name),
       mayMissResize: () => this.records.isReloading || !coordinator.mayAcknowledge(),
+    })
+    this.deadLetters = new DefaultDeadLetters({
+      ...ports,
+      records: this.records,
+      declare: queue => this.#declare(queue).finally(() => this.#changed()),
+      isRouted: name => this.isRouted(name),
+      publish: this.#publish,
     })
     this.#usage = new QueueUsage(this.records)
     this.clients = new ClientQueues({
@@ -178,6 +188,7 @@ export class BrokerQueues implements QueueControl, Feature {
       },
       isRetired: id => coordinator.knownNodes.isRetired(id) && !this.#ports.transport.isUp(id),
       publish: this.#publish,
+      storeDeadLetter: letter => this.deadLetters.store(letter),
       isRouted: name => this.isRouted(name),
       isMember: incarnation => coordinator.members.some(member => member.incarnation === incarnation),
       whenFlushed: done => {
@@ -333,7 +344,7 @@ export class BrokerQueues implements QueueControl, Feature {
     return outcome
   }
 
-  async #declare(options: QueueOptions): ReturnType<QueueRecords['declare']> {
+  async #declare(options: NewQueue): ReturnType<QueueRecords['declare']> {
     if (this.records.get(options.name) === undefined) this.#requireRestoredQueues()
     return this.records.declare(options)
   }
@@ -444,7 +455,8 @@ export class BrokerQueues implements QueueControl, Feature {
   }
 
   get #redrivePorts(): RedrivePorts {
-    return { connector: this.connector, publish: this.#publish, wait: ms => pause(this.#ports.clock, ms) }
+    const { clock, webhooks } = this.#ports
+    return { connector: this.connector, webhooks, publish: this.#publish, wait: ms => pause(clock, ms) }
   }
 
   async #find(name: string): Promise<NodeId | undefined> {

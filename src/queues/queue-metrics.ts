@@ -48,10 +48,7 @@ export function queueMetrics(
         'Messages of durable queues discarded because of maxAgeMs or their Message Expiry Interval.',
       ],
       deadLetters: ['dead_letters', 'Messages that became dead letters.'],
-      dropped: [
-        'dropped',
-        'Durable queue messages dropped for lack of space, or rejected without a dead-letter queue.',
-      ],
+      dropped: ['dropped', 'Durable queue messages dropped for lack of space.'],
     }),
   ]
 }

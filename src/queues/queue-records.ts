@@ -7,6 +7,7 @@ import { limits } from '../../core/limits.ts'
 import type { QueueCounters, QueueDeclaration, QueueOptions } from '../../core/ports/queues.ts'
 import type { Random } from '../../core/ports/random.ts'
 import { formerRemoteFiltersAfter } from '../../core/queues/connector-queue.ts'
+import { isDefaultDeadLetters } from '../../core/queues/dead-letter-queue.ts'
 import { partsOf, sumCounters } from '../../core/queues/queue-partitions.ts'
 import { newNonce } from '../../coordination/store/store-calls.ts'
 import { counterOf, queueSetting, RESIZE_COUNTER, type QueueRecord } from './queue-setting.ts'
@@ -15,6 +16,8 @@ interface QueueRecordsContext extends SettingContext {
   readonly random: Random
   readonly onChanged: () => void
 }
+
+export type NewQueue = QueueOptions & Pick<QueueDeclaration, 'usage'>
 
 /** Highest resize number: each forwarded publication carries it in two bytes. */
 const RESIZES_MAX = 65_535
@@ -78,10 +81,13 @@ export class QueueRecords {
     for (const part of partsOf(record)) this.parts.set(part.name, part)
   }
 
-  async declare(options: QueueOptions): Promise<'declared' | 'exists' | 'full'> {
+  async declare(options: NewQueue): Promise<'declared' | 'exists' | 'full'> {
     const { random } = this.#context
     const { name } = options
-    if (this.#queues.size >= limits.queuesMax) return 'full'
+    // Default dead-letter queues have a limit of their own, so that neither kind can keep the other from being created.
+    const isSameKind = (queue: QueueDeclaration): boolean =>
+      isDefaultDeadLetters(queue) === isDefaultDeadLetters(options)
+    if (this.#queues.values().filter(isSameKind).toArray().length >= limits.queuesMax) return 'full'
     const found = await this.follower.readLatest(name)
     if (found?.value.id !== undefined) {
       // At revision 0, the store was emptied or restored and is not repaired yet.

@@ -1,9 +1,10 @@
 /**
  * Records in a queue's declaration how clients use it, which decides what it does at its share of the disk (PROTOCOL 1.17). A queue that
  * has only been read as a stream is a log, and is trimmed. Once it has had a consumer, it never drops a message for lack of space.
- * Neither does a dead-letter queue, which an operator may only inspect as a stream.
+ * Neither does a queue that is named in `deadLetters`, which an operator may only inspect as a stream.
  */
 import type { QueueDeclaration } from '../../core/ports/queues.ts'
+import { isDefaultDeadLetters } from '../../core/queues/dead-letter-queue.ts'
 import type { QueueRecords } from './queue-records.ts'
 
 type Usage = NonNullable<QueueDeclaration['usage']>
@@ -21,18 +22,26 @@ export class QueueUsage {
   /** Call when a client attaches to a queue. */
   note(name: string, usage: Usage): void {
     const declaration = this.#records.get(name)
-    if (declaration === undefined || !isNews(declaration.usage, usage)) return
+    if (declaration === undefined || isDefaultDeadLetters(declaration)) return
+    if (!isNews(declaration.usage, usage)) return
     if (usage === 'streamed' && this.#deadLetterQueues().includes(name)) return
-    const pending = this.#pending.get(name)
-    if (pending?.id === declaration.id && !isNews(pending.usage, usage)) return
-    this.#pending.set(name, { id: declaration.id, usage })
+    this.#set(declaration, usage)
+  }
+
+  /** Call periodically. Repeats failed writes, and stops the trimming of a queue that has been named in `deadLetters`. */
+  check(): void {
+    for (const name of this.#deadLetterQueues()) {
+      const declaration = this.#records.get(name)
+      if (declaration?.usage !== undefined && declaration.usage !== 'consumed')
+        this.#set(declaration, 'consumed')
+    }
     this.#store()
   }
 
-  /** Call periodically. Repeats failed writes, and stops the trimming of a log that has become a dead-letter queue. */
-  check(): void {
-    for (const name of this.#deadLetterQueues())
-      if (this.#records.get(name)?.usage === 'streamed') this.note(name, 'consumed')
+  #set({ name, id }: QueueDeclaration, usage: Usage): void {
+    const pending = this.#pending.get(name)
+    if (pending?.id === id && !isNews(pending.usage, usage)) return
+    this.#pending.set(name, { id, usage })
     this.#store()
   }
 

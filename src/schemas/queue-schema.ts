@@ -68,7 +68,9 @@ export const queueOptions = {
   deadLetters: queueName
     .refine(name => !isGroupName(name), 'expected a queue, not a consumer group of one')
     .optional()
-    .describe('name of the dead-letter queue'),
+    .describe(
+      'name of the dead-letter queue; without it, rejected messages go to NAME.dead-letters, which drops its oldest messages at its share of the disk',
+    ),
 }
 
 const name = queueName.describe('queue name; clients subscribe to $queue/NAME')

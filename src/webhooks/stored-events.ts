@@ -65,10 +65,8 @@ export function isLossReport(stored: StoredEvent): boolean {
   return stored.toString('latin1', 0, LOSS_REPORT_START.length) === LOSS_REPORT_START
 }
 
-/** Returns what is lost with this event: itself, or the events that it reports. */
-export function lossOf(stored: StoredEvent): EventLoss {
-  if (!isLossReport(stored)) return { count: 1, isEstimate: false }
-  const { count, estimated } = JSON.parse(stored.toString()) as { count: number; estimated?: true }
+export function lossOf(report: StoredEvent): EventLoss {
+  const { count, estimated } = JSON.parse(report.toString()) as { count: number; estimated?: true }
   return { count, isEstimate: estimated === true }
 }
 

@@ -15,6 +15,7 @@ import type {
 import {
   decodeEvents,
   encodeEvents,
+  isLossReport,
   lossOf,
   type Batch,
   type EventEncoder,
@@ -195,9 +196,9 @@ export class WebhookBacklog {
     this.#finish([])
   }
 
-  /** Removes the current batch, and records its events as an unreported loss. */
+  /** Removes the current batch, whose events have become dead letters. The losses that it reported are unreported again. */
   reject(): void {
-    this.#finish(this.#current?.batch.events.map(lossOf) ?? [])
+    this.#finish(this.#current?.batch.events.filter(isLossReport).map(lossOf) ?? [])
   }
 
   /** Keeps the events of the current batch for other batches, with new ids. Returns the `bytesMax` that halves it. */

@@ -10,6 +10,12 @@ export function webhookMetrics({ name, stats, backlog, receiver }: WebhookTarget
     counter('events_sent', 'Events delivered to the webhook receiver.', () => stats.sent, labels),
     counter('events_dropped', 'Events dropped without being delivered.', () => stats.dropped, labels),
     counter(
+      'events_rejected',
+      'Events that the receiver rejected, and that became dead letters.',
+      () => stats.rejected,
+      labels,
+    ),
+    counter(
       'failures',
       'Webhook requests that failed or were rejected.',
       () => receiver?.failures ?? 0,

@@ -4,7 +4,7 @@
  */
 import { errorMessage } from '../../core/errors.ts'
 import type { NodeId } from '../../core/ids.ts'
-import { limits } from '../../core/limits.ts'
+import { ThrottledLog } from '../../core/logging/throttled-log.ts'
 import type { BasePorts } from '../../core/ports/base-ports.ts'
 import type { LogEventFields } from '../../core/ports/logger.ts'
 import type { Acceptance } from '../../core/ports/routing.ts'
@@ -12,9 +12,10 @@ import type { WebhookMember } from '../../core/ports/webhooks.ts'
 import { within } from '../../core/promises.ts'
 import { BacklogLimit, type LimitCapacity } from './backlog-limit.ts'
 import type { BacklogTransfer, Offer } from './backlog-transfer.ts'
+import { BatchSize } from './batch-size.ts'
 import { isLossReport, type Batch, type StoredEvent } from './stored-events.ts'
 import { WebhookBacklog, type BacklogPorts } from './webhook-backlog.ts'
-import { TOO_LARGE, type WebhookReceiver } from './webhook-receiver.ts'
+import type { WebhookReceiver } from './webhook-receiver.ts'
 
 export interface TargetPorts extends BasePorts, BacklogPorts {
   readonly room: LimitCapacity
@@ -29,8 +30,6 @@ const CHECK_INTERVAL_MS = 1000
 const SEARCH_INTERVAL_MS = 10_000
 /** Time allowed for sending at shutdown. */
 const STOP_MS = 3000
-/** How long a batch size that was lowered after HTTP 413 stays in force. */
-const LOWERED_LIMIT_MS = 600_000
 /** How long the events of a webhook that no node has are kept. */
 export const UNCONFIGURED_MS_MAX = 24 * 3_600_000
 
@@ -39,7 +38,7 @@ export class WebhookTarget {
   readonly backlog: WebhookBacklog
   /** Undefined if the webhook is not in this node's configuration. */
   readonly receiver: WebhookReceiver | undefined
-  readonly stats = { sent: 0, dropped: 0 }
+  readonly stats = { sent: 0, rejected: 0, dropped: 0 }
   readonly #ports: TargetPorts
   /** Both are undefined until `start`. */
   #member: WebhookMember | undefined
@@ -52,7 +51,10 @@ export class WebhookTarget {
   #searchedAtMs = -Infinity
   /** False after a loss report, so that a receiver that rejects the report gets it only once per batch of events. */
   #mayReport = true
-  #loweredLimit = { bytes: 0, untilMs: -Infinity }
+  readonly #batchSize: BatchSize
+  /** The last batch that the receiver rejected. It is not sent again while it waits for the dead-letter queue. */
+  #rejection: { readonly id: string; readonly status: number } | undefined
+  readonly #rejectionLog: ThrottledLog
   /** The last events that a drain does not wait for. */
   #unawaitedCount = 0
   /** Each problem is logged once, until the backlog is empty. */
@@ -64,6 +66,15 @@ export class WebhookTarget {
     this.#ports = ports
     this.backlog = new WebhookBacklog(name, ports)
     this.backlog.onDamage = count => (this.stats.dropped += count)
+    this.#batchSize = new BatchSize(this.backlog, ports.clock)
+    this.#rejectionLog = new ThrottledLog(ports.clock, (error, count) =>
+      ports.logger.warn('webhook receiver rejected events; they are kept as dead letters', {
+        event: 'webhook.rejected',
+        webhook: name,
+        error,
+        count,
+      }),
+    )
   }
 
   /** True if a drain must wait for this webhook's events. */
@@ -102,6 +113,17 @@ export class WebhookTarget {
     )
     this.stats.dropped++
     this.backlog.drop()
+  }
+
+  /** Appends the event of a dead letter. Resolves to true once it is committed, and to false if the backlog is at its share. */
+  async redrive(event: StoredEvent): Promise<boolean> {
+    if (this.#limit?.admit(undefined) !== true) return false
+    this.offer(event)
+    // Lets the events of this turn share a row.
+    await new Promise<void>(resolve => this.#ports.clock.defer(resolve))
+    this.backlog.write()
+    await this.#ports.journal.whenCommitted()
+    return true
   }
 
   /** Takes a batch of another member. */
@@ -181,15 +203,13 @@ export class WebhookTarget {
   /** Returns false if the first batch cannot leave yet. */
   async #sendBatch(member: WebhookMember): Promise<boolean> {
     const { backlog, receiver } = this
-    const { bytes: lowered, untilMs } = this.#loweredLimit
-    const bytesMax = this.#ports.clock.now() < untilMs ? lowered : limits.webhookBatchBytesMax
-    const batch = await backlog.next(bytesMax, this.#mayReport)
+    const batch = await backlog.next(this.#batchSize.bytesMax, this.#mayReport)
     if (batch === undefined || this.#phase === 'stopped') return true
     if (this.#mustMove(member) && (await this.#move(batch, member))) {
       backlog.remove()
       return true
     }
-    return receiver === undefined ? this.#discardIfDue(batch, member) : this.#post(batch, receiver)
+    return receiver === undefined ? this.#discardIfDue(batch, member) : this.#post(batch, receiver, member)
   }
 
   /** A leaving member sends a short backlog itself, so that its events after a restart cannot overtake it. */
@@ -221,29 +241,31 @@ export class WebhookTarget {
     return isTaken
   }
 
-  async #post(batch: Batch, receiver: WebhookReceiver): Promise<boolean> {
-    const { backlog, stats } = this
-    const { clock, logger } = this.#ports
+  async #post(batch: Batch, receiver: WebhookReceiver, member: WebhookMember): Promise<boolean> {
+    if (this.#rejection?.id === batch.id) return this.#deadLetter(batch, this.#rejection.status, member)
     const outcome = receiver.delayMs > 0 ? 'failed' : await receiver.post(batch)
     if (outcome === 'failed') return false
-    const eventCount = eventCountOf(batch)
-    this.#mayReport = eventCount > 0
+    this.#mayReport = eventCountOf(batch) > 0
     if (outcome === 'accepted') {
-      stats.sent += batch.events.length
-      backlog.remove()
-    } else if (outcome === TOO_LARGE && batch.events.length > 1) {
-      this.#loweredLimit = { bytes: backlog.split(), untilMs: clock.now() + LOWERED_LIMIT_MS }
-    } else {
-      stats.dropped += eventCount
-      backlog.reject()
-      if (eventCount > 0)
-        logger.warn('webhook receiver rejected events; they are dropped', {
-          event: 'webhook.rejected',
-          webhook: this.name,
-          error: `answered with HTTP ${outcome}`,
-          dropped: eventCount,
-        })
+      this.stats.sent += batch.events.length
+      this.backlog.remove()
+      this.#batchSize.accepted()
+      return true
     }
+    if (batch.events.length > 1 && this.#batchSize.split(outcome)) return true
+    this.#rejection = { id: batch.id, status: outcome }
+    return this.#deadLetter(batch, outcome, member)
+  }
+
+  async #deadLetter(batch: Batch, status: number, member: WebhookMember): Promise<boolean> {
+    const events = batch.events.filter(event => !isLossReport(event))
+    if (events.length > 0) {
+      if (!(await member.deadLetter(this.name, batch.id, events))) return false
+      this.stats.rejected += events.length
+      this.#rejectionLog.note(`answered with HTTP ${status}`)
+    }
+    this.#rejection = undefined
+    this.backlog.reject()
     return true
   }
 

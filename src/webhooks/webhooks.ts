@@ -9,6 +9,7 @@ import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type { Acceptance } from '../../core/ports/routing.ts'
 import type { WebhookBacklogs, WebhookMember } from '../../core/ports/webhooks.ts'
 import type { Publication } from '../../core/publication.ts'
+import { isWebhookLetterTopic } from '../../core/queues/dead-letter-queue.ts'
 import { levelsMatch } from '../../core/topic.ts'
 import { BacklogTransfer, type Offer } from './backlog-transfer.ts'
 import { clientEventView, type EventFields } from './event-views.ts'
@@ -127,6 +128,12 @@ export class Webhooks implements NodeEvents, WebhookBacklogs {
     return this.#targetsOfTopic(topic).some(({ refusesPublishers }) => refusesPublishers)
   }
 
+  async redrive(webhook: string, event: Uint8Array): Promise<boolean> {
+    const target = this.#targets.get(webhook)
+    if (this.#member === undefined || target?.receiver === undefined) return false
+    return target.redrive(Buffer.from(event))
+  }
+
   record(event: ClientEvent): void {
     if (this.#subscriptions.length === 0) return
     const view = clientEventView(event)
@@ -174,6 +181,8 @@ export class Webhooks implements NodeEvents, WebhookBacklogs {
   #targetsOfTopic(topic: string): readonly WebhookTarget[] {
     const known = this.#byTopic.get(topic)
     if (known !== undefined) return known
+    // The event for a webhook's dead letter could be rejected too, without end.
+    if (isWebhookLetterTopic(topic)) return []
     const levels = topic.split('/')
     const found = this.#subscriptions
       .filter(({ filters }) => filters.some(filter => levelsMatch(filter, levels)))

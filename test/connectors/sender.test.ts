@@ -134,13 +134,13 @@ describe('A connector on one simulated node', function () {
     assert.deepEqual([stage.statusOf('dead')?.messages, stage.status.lastError?.text], [2, 'invalid record'])
   })
 
-  it('drops and counts a rejected message if no dead-letter queue is configured', async () => {
+  it('keeps a rejected message in its default dead-letter queue if none is configured', async () => {
     await start(SINK_LIMITS)
     stage.destination.respond = batch => batch.map(payload => (payload === 'p-2' ? REJECT : 'accepted'))
     await stage.send(3)
     await stage.pass(1)
     assert.deepEqual(
-      [stage.received, stage.status.queue.dropped, stage.status.queue.messages],
+      [stage.received, stage.statusOf('out.dead-letters')?.messages, stage.status.queue.messages],
       [[1, 3], 1, 0],
     )
   })

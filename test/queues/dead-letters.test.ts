@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import type { IPublishPacket } from 'mqtt-packet'
 import type { QueueLookView, QueuesView, QueueView, RedriveView } from '../../src/schemas/admin/queues.ts'
+import type { HealthView } from '../../src/schemas/admin/health.ts'
 import { configSchema } from '../../src/config/schema.ts'
 import type { Publication } from '../../core/publication.ts'
 import { deadLetterOf, lateMessageOf, originOf, parseTarget } from '../../src/queues/partition/dead-letter.ts'
@@ -165,7 +166,7 @@ describe('dead letters of durable queues', function () {
     assert.match(String(error), /requires deadLetters/)
   })
 
-  it('are dropped on rejection if there is no dead-letter queue, and stay counted after a resize replaces the partitions', async () => {
+  it('go to the default dead-letter queue if none is named, and stay counted after a resize replaces the partitions', async () => {
     await create('h')
     const consumer = await connect('$queue/h')
     for (const [round, partitions] of [2, 3].entries()) {
@@ -181,9 +182,15 @@ describe('dead letters of durable queues', function () {
         status => status.partitions.length === partitions && status.partitions.every(isResized),
       )
     }
-    await untilQueue('h', ({ done }) => done === 4)
+    await untilQueue('h', ({ done, deadLetters }) => done === 4 && deadLetters === 2)
     const { refused, dropped } = await statusOf('h')
-    assert.deepEqual([refused, dropped], [2, 2])
+    assert.deepEqual([refused, dropped, (await statusOf('h.dead-letters')).messages], [2, 0, 2])
+    const { warnings } = (await (await fetch(`${mesh.node(0).adminUrl}/api/v1/health`)).json()) as HealthView
+    const named = warnings.filter(({ queues }) => queues?.includes('h.dead-letters'))
+    assert.deepEqual(
+      named.map(({ kind }) => kind),
+      ['dead-letters'],
+    )
   })
 })
 

@@ -30,7 +30,13 @@ describe('webhook backlogs in a cluster', function () {
     options: Partial<WorldOptions> = {},
     events: WebhookEvent[] = ['message.published'],
   ): Promise<void> {
-    const webhook = { name: 'crm', url: '', secret: 'some secret text', events, topics: ['orders/#'] }
+    const webhook = {
+      name: 'crm',
+      url: '',
+      secret: 'some secret text',
+      events,
+      topics: ['orders/#', '$queue/#'],
+    }
     world = await ClusterWorld.start(copies, options, prepared => {
       prepared.webhooks = { of: nodeId => (hasWebhook(nodeId) ? [webhook] : []), callerOf: () => receiver }
     })
@@ -67,6 +73,24 @@ describe('webhook backlogs in a cluster', function () {
     world.node('node-0').crash('killed')
     await recoverReceiver()
     assert.deepEqual(receiver.summary, ['orders/1'])
+  })
+
+  it('keeps a rejected event as a dead letter, which another node can redrive', async () => {
+    receiver.status = events => (events.some(({ topic }) => topic !== 'orders/good') ? 422 : 200)
+    await start(2)
+    await publish(['orders/bad', 'orders/good'])
+    await world.clock.advance(3000)
+    const name = 'webhook.crm.dead-letters'
+    const letters = () => world.nodes.flatMap(({ broker }) => broker?.features.queues.look(name, 10) ?? [])
+    assert.deepEqual(
+      letters().map(({ deadLetter }) => deadLetter),
+      [{ source: 'webhook/crm', reason: 'rejected' }],
+    )
+    receiver.status = 200
+    void world.node('node-1').broker?.features.queues.redrive(name, 1, new Set())
+    await world.clock.advance(2000)
+    assert.deepEqual([receiver.summary, letters()], [['orders/good', 'orders/bad'], []])
+    assert.partialDeepStrictEqual(receiver.accepted[1], { nodeId: 'node-0', payload: 'device-1' })
   })
 
   it('keeps the events on their node through a planned restart', async () => {

@@ -11,10 +11,11 @@ import { microtaskDrainer } from '../../sim/world/ambient.ts'
 import { detachFromRevisions } from '../../src/data-tools/stored-sessions.ts'
 import { JournalWriter } from '../../src/storage/journal-writer.ts'
 import { StoreWebhookJournal, WEBHOOKS_PREFIX } from '../../src/storage/store-webhook-journal.ts'
+import { jsonOf } from '../../src/webhooks/stored-events.ts'
 import { UNCONFIGURED_MS_MAX } from '../../src/webhooks/webhook-target.ts'
 import { Webhooks } from '../../src/webhooks/webhooks.ts'
 import { silentLogger } from '../support/silent-logger.ts'
-import { FakeReceiver, numberedTopics, webhookMetric } from './fake-receiver.ts'
+import { FakeReceiver, numberedTopics, webhookMetric, type ReceivedEvent } from './fake-receiver.ts'
 
 const HOUR_MS = 3_600_000
 const MIB = 1024 * 1024
@@ -31,6 +32,8 @@ describe('a webhook', () => {
   let logged: unknown[]
   let rowsRead: number
   let random: SeededRandom
+  /** The topics of the dead letters; undefined while their queue is unavailable. */
+  let deadLetters: (string | undefined)[] | undefined
 
   /** Starts a process on the store. */
   async function start(names = ['crm']): Promise<void> {
@@ -67,6 +70,12 @@ describe('a webhook', () => {
       diskShare,
       isMigrating: () => false,
       peers: () => [],
+      deadLetter: async (_webhook, _batchId, events) => {
+        deadLetters?.push(
+          ...events.map(event => (JSON.parse(jsonOf(Buffer.from(event))) as ReceivedEvent).topic),
+        )
+        return deadLetters !== undefined
+      },
     })
   }
 
@@ -85,6 +94,7 @@ describe('a webhook', () => {
     lossText = undefined
     logged = []
     rowsRead = 0
+    deadLetters = []
     await start()
   })
 
@@ -239,16 +249,41 @@ describe('a webhook', () => {
   })
 
   for (const rejection of [400, 413, 422])
-    it(`drops an event rejected with ${rejection}, and logs and reports the loss`, async () => {
-      receiver.status = ([first]) => (first?.topic === 'bad' ? rejection : 200)
-      publish(['bad'])
-      await clock.advance(1000)
-      publish(['good'])
-      await clock.advance(1000)
-      assert.deepEqual(receiver.summary, ['1 dropped', 'good'])
-      assert.deepEqual([metric('events_dropped_total'), metric('failures_total')], [1, 1])
+    it(`dead-letters only the event that is rejected with ${rejection}, and delivers the rest of its batch`, async () => {
+      receiver.status = events => (events.some(({ topic }) => topic === 'bad') ? rejection : 200)
+      publish(['a', 'b', 'bad', 'c'])
+      await clock.advance(2000)
+      assert.deepEqual([receiver.summary, deadLetters], [['a', 'b', 'c'], ['bad']])
+      assert.deepEqual([metric('events_dropped_total'), metric('events_rejected_total')], [0, 1])
       assert.deepEqual(logged, ['webhook.rejected'])
     })
+
+  it('returns to large batches after it has found an invalid event', async () => {
+    receiver.status = events => (events.some(({ topic }) => topic === 'bad') ? 400 : 200)
+    publish(['bad', ...numberedTopics(2000)])
+    await clock.advance(2000)
+    assert.equal(receiver.summary.length, 2000)
+    assert.ok(receiver.requests.length < 30, String(receiver.requests.length))
+  })
+
+  it('dead-letters whole batches while invalid events have caused a long backlog', async () => {
+    receiver.status = 400
+    publish(numberedTopics(80), Buffer.alloc(100_000, 'x'))
+    await clock.advance(2000)
+    assert.deepEqual(deadLetters, numberedTopics(80))
+    assert.notEqual(receiver.requests[1]?.events[0]?.topic, 'orders/0')
+  })
+
+  it('keeps a rejected event until its dead letter is stored, without sending it again', async () => {
+    receiver.status = 400
+    deadLetters = undefined
+    publish(['bad'])
+    await clock.advance(10_000)
+    assert.equal(metric('events_waiting'), 1)
+    deadLetters = []
+    await clock.advance(2000)
+    assert.deepEqual([deadLetters, metric('events_waiting'), receiver.requests.length], [['bad'], 0, 1])
+  })
 
   it('splits batches rejected with 413, keeps the order, and keeps using the smaller batch size', async () => {
     receiver.status = events => (events.length > 40 ? 413 : 200)
@@ -258,26 +293,26 @@ describe('a webhook', () => {
     assert.deepEqual([receiver.summary, metric('failures_total')], [topics, 4])
   })
 
-  it('drops only the oversized event of a batch, and sends a loss report in its place', async () => {
-    receiver.status = events => (events.some(({ topic }) => topic === 'huge') ? 413 : 200)
-    publish(['a', 'b'])
-    publish(['huge'], Buffer.alloc(200_000))
-    publish(['c'])
-    await clock.advance(1000)
-    assert.deepEqual(receiver.summary, ['a', 'b', '1 dropped', 'c'])
-  })
-
-  it('adds the count of a rejected loss report to the next report, without retrying in a loop', async () => {
+  it('keeps a rejected loss report for later, without retrying in a loop', async () => {
+    await stop()
+    lossText = JSON.stringify({ crm: { count: 2, isEstimate: false } })
     receiver.status = 400
+    await start()
     for (const topic of ['a', 'b']) {
       publish([topic])
       await clock.advance(HOUR_MS)
     }
-    assert.ok(receiver.requests.length <= 5, String(receiver.requests.length))
+    assert.ok(receiver.requests.length <= 7, String(receiver.requests.length))
     receiver.status = 200
     publish(['c'])
     await clock.advance(1000)
-    assert.deepEqual(receiver.summary, ['2 dropped', 'c'])
+    assert.deepEqual(
+      [receiver.summary, deadLetters],
+      [
+        ['2 dropped', 'c'],
+        ['a', 'b'],
+      ],
+    )
   })
 
   it('keeps its backlog when its data is restored into another cluster', async () => {

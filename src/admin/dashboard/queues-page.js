@@ -37,7 +37,9 @@ export function queuesPage(main) {
   async function update() {
     /** @type {QueuesView} */
     const { queues, unresponsive = [] } = await ask('api/v1/queues')
-    deadLetterQueues = new Set(queues.map(({ deadLetters }) => deadLetters))
+    deadLetterQueues = new Set(
+      queues.map(({ name, usage, deadLetters }) => (usage === 'dead-letters' ? name : deadLetters)),
+    )
     list.replaceChildren(
       missingData({ unresponsive }, 'The counts may be incomplete.'),
       queues.length === 0

@@ -1,4 +1,5 @@
 import type { QueueControl } from '../../../core/ports/queues.ts'
+import { keptDeadLetters } from '../../../core/queues/dead-letter-queue.ts'
 import { unconsumedQueues } from '../../../core/queues/unconsumed.ts'
 import { clusterWarnings } from '../../health/cluster-warnings.ts'
 import { healthOps } from '../../schemas/admin/health.ts'
@@ -13,11 +14,11 @@ export function addHealthRoutes(api: AdminApi, ports: StatusPorts): void {
   api.serve(healthOps, {
     here: () => ownReport(ports),
     async show(_, { ask }) {
-      const [{ views: reports, unresponsive }, connectors, unconsumed, etcd] = await Promise.all([
+      const [{ views: reports, unresponsive }, connectors, queues, etcd] = await Promise.all([
         // Asks every node over the mesh, which does not need etcd.
         ask(healthOps.here, {}),
         surveyConnectors(ports.queues, ask),
-        findUnconsumed(ports.queues, ask),
+        surveyQueues(ports.queues, ask),
         // This fails only for unusable certificate files, which the node's report names.
         ports.etcdStatus?.().catch(() => undefined),
       ])
@@ -29,7 +30,7 @@ export function addHealthRoutes(api: AdminApi, ports: StatusPorts): void {
           unresponsive,
           etcd,
           connectors: connectors.map(redactedView),
-          unconsumed,
+          ...queues,
         }),
         nodes: reports.filter(report => report.unresponsive === undefined),
       }
@@ -37,8 +38,11 @@ export function addHealthRoutes(api: AdminApi, ports: StatusPorts): void {
   })
 }
 
-async function findUnconsumed(queues: QueueControl, ask: AskMembers): Promise<string[]> {
-  if (queues.declared().every(({ connector }) => connector !== undefined)) return []
+async function surveyQueues(queues: QueueControl, ask: AskMembers) {
+  if (queues.declared().every(({ connector }) => connector !== undefined)) return {}
   const partitions = (await ask(queueOps.here, {})).views.flatMap(view => view.queues)
-  return [...unconsumedQueues(queues.declared(), partitions)]
+  return {
+    unconsumed: [...unconsumedQueues(queues.declared(), partitions)],
+    deadLetters: keptDeadLetters(queues.declared(), partitions),
+  }
 }

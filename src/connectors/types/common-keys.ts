@@ -41,7 +41,7 @@ export const commonKeys = {
   deadLetters: queueOptions.deadLetters
     .refine(name => tenantOfName(name) === undefined, 'expected a queue that belongs to no tenant')
     .describe(
-      'queue for messages that the destination rejects permanently; without it they are dropped and counted',
+      'queue for messages that the destination rejects permanently (default: NAME.dead-letters, which drops its oldest messages at its share of the disk)',
     ),
   includeRemote: z
     .boolean()

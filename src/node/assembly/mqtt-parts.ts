@@ -39,6 +39,7 @@ export function assembleMqtt(
     barrier: interest,
     diskShare,
     configured: options.declared ?? [],
+    webhooks: ports.webhooks,
     routing: { router, local: localIndex, remote: remoteIndex, forwarder, offlineIncarnations },
   })
   const links = new InboundLinks({

@@ -6,13 +6,14 @@ import type { BrokerOptions } from '../broker-ports.ts'
 
 /** Describes a broker to its webhooks. */
 export function webhookMemberOf(
-  { coordinator, timeline, diskShare, mqtt: { sessions } }: CoreParts,
+  { coordinator, timeline, diskShare, queues, mqtt: { sessions } }: CoreParts,
   { nodeId, promotedReplica }: BrokerOptions,
 ): WebhookMember {
   return {
     timeline,
     diskShare,
     isMigrating: () => sessions.isDraining && !sessions.drainKeepsSessions,
+    deadLetter: (...rejected) => queues.deadLetters.storeEvents(...rejected),
     // The other workers of a node stop together with this one. A promoted replica has no such workers.
     peers: () =>
       (promotedReplica === undefined ? onOtherMachines(coordinator.members, nodeId) : coordinator.members)

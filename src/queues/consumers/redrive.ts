@@ -1,6 +1,8 @@
 /** Redrives or republishes a queue's messages. Each is removed only once it is stored on, or in the outbox for, each destination node. */
 import type { Delivery, QueueConsumer, RedriveResult } from '../../../core/ports/queues.ts'
+import type { WebhookBacklogs } from '../../../core/ports/webhooks.ts'
 import type { Publication } from '../../../core/publication.ts'
+import { webhookOfSource } from '../../../core/queues/dead-letter-queue.ts'
 import { deliveredTopic } from '../../../core/queues/queue-names.ts'
 import { tenantOfName, tenantOfTopic } from '../../../core/directory/tenant-names.ts'
 import { originOf, redriveOf, republishOf } from '../partition/dead-letter.ts'
@@ -17,13 +19,14 @@ const HELD_POLLS_MAX = IDLE_POLLS_MAX + BACKPRESSURE_TIMEOUT_MS / POLL_MS
 
 export interface RedrivePorts {
   readonly connector: Pick<QueueConnections, 'nodeId' | 'connect' | 'read'>
+  readonly webhooks: Pick<WebhookBacklogs, 'redrive'> | undefined
   /** Resolves to true once the message is stored, and to false if it is refused. */
   readonly publish: (publication: Publication, source: PublishSource) => Promise<boolean>
   readonly wait: (ms: number) => Promise<void>
 }
 
 /**
- * Redrives up to `count` of the oldest messages to their source queues. `available` has the queues that all nodes route to. The queue `name`
+ * Redrives up to `count` of the oldest messages to their source queues or webhooks. `available` has the queues that all nodes route to. The queue `name`
  * is read as a stream, so a message that cannot be redriven stays in place. It counts towards `count`, but does not end the operation.
  */
 export async function redrive(
@@ -34,7 +37,10 @@ export async function redrive(
 ): Promise<RedriveResult> {
   const send = async (message: Delivery): Promise<boolean> => {
     const source = originOf(message.publication)?.source
-    if (source === undefined || !available.has(source)) return false
+    if (source === undefined) return false
+    const webhook = webhookOfSource(source)
+    if (webhook !== undefined) return ports.webhooks?.redrive(webhook, message.publication.payload) ?? false
+    if (!available.has(source)) return false
     return ports.publish(redriveOf(message, { name, id: message.queueId }, source), sources.transfer)
   }
   const { consumer, finish } = mover('redrive', count, ports, async message => {

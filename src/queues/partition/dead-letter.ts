@@ -3,6 +3,7 @@ import { DEAD_LETTERS_FROM } from '../../../core/ids.ts'
 import { TopicHasher } from '../../../core/interest-hash.ts'
 import type { DeadLetterOrigin, DeadLetterReason, Delivery } from '../../../core/ports/queues.ts'
 import type { MessageId, Publication } from '../../../core/publication.ts'
+import { defaultDeadLettersOf, webhookSource } from '../../../core/queues/dead-letter-queue.ts'
 import { isGroupName, publishedTopic, queuePrefix } from '../../../core/queues/queue-names.ts'
 import { packetType } from '../../mqtt/wire/packet-types.ts'
 import { encodeUserProperty, userPropertiesNamed, walkProperties } from '../../mqtt/wire/properties.ts'
@@ -113,6 +114,28 @@ export function deadLetterOf(
       encodeUserProperty(REASON_PROPERTY, reason),
     ]),
   }
+}
+
+/** Returns a webhook's event as a dead letter for its default dead-letter queue. A hash of `eventId` takes the place of a position. */
+export function webhookLetterOf(webhook: string, eventId: string, event: Uint8Array): Publication {
+  const source = webhookSource(webhook)
+  hasher.hash(eventId)
+  const position = (hasher.high & 0x3fff) * 2 ** 32 + (hasher.low >>> 0)
+  const publication: Publication = {
+    topic: source,
+    payload: event,
+    qos: 1,
+    retain: false,
+    properties: undefined,
+    expiresAtMs: undefined,
+    publisher: '',
+  }
+  return deadLetterOf(
+    { position, publication },
+    { name: source, id: source },
+    defaultDeadLettersOf(source),
+    'rejected',
+  )
 }
 
 /** Returns where and why a message was last dead-lettered; undefined for other messages and for dead letters of older releases. */

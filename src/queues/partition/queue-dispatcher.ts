@@ -19,6 +19,8 @@ import type {
   QueueConsumer,
 } from '../../../core/ports/queues.ts'
 import type { Publication } from '../../../core/publication.ts'
+import { defaultDeadLettersOf } from '../../../core/queues/dead-letter-queue.ts'
+import { queueOfPartition } from '../../../core/queues/queue-partitions.ts'
 import { PauseDetector } from '../../../core/pause-detector.ts'
 import type { QueuedMessage } from '../../mqtt/session/delivery-queue.ts'
 import type { SessionClient } from '../../mqtt/session/session-client.ts'
@@ -352,12 +354,14 @@ export class QueueDispatcher implements SessionClient {
     }
   }
 
-  /** Moves the message to the dead-letter queue, or drops it if there is none. */
   #deadLetter(item: Item, reason: DeadLetterReason): void {
-    const { deadLetters } = this.#declaration()
     item.reason = reason
-    if (deadLetters === undefined) this.#complete(item, 'dropped')
-    else this.#transfer(item, deadLetters)
+    this.#transfer(item, this.#deadLetterQueue)
+  }
+
+  get #deadLetterQueue(): string {
+    const { name, deadLetters } = this.#declaration()
+    return deadLetters ?? defaultDeadLettersOf(queueOfPartition(name))
   }
 
   /** The queue to which late messages are forwarded, once this partition has been replaced by a resize and drained. */
@@ -381,7 +385,7 @@ export class QueueDispatcher implements SessionClient {
     })
   }
 
-  /** Schedules a parked dead letter for delivery again, after an update has removed the dead-letter queue. */
+  /** Schedules a parked dead letter for delivery again, after an update has removed `deadLetters`, and with it the limit on attempts. */
   #unpark(item: Item): void {
     item.isParked = false
     item.reason = undefined
@@ -389,7 +393,7 @@ export class QueueDispatcher implements SessionClient {
     if (item.key === undefined || this.#order.join(item.key, item)) this.#schedule(item, 0)
   }
 
-  #complete(item: Item, how: 'done' | 'transferred' | 'dropped' | 'expired' | 'lost'): void {
+  #complete(item: Item, how: 'done' | 'transferred' | 'expired' | 'lost'): void {
     this.#consumers.release(item)
     this.#retries.remove(item)
     this.#releaseKey(item)
@@ -456,14 +460,15 @@ export class QueueDispatcher implements SessionClient {
 
   /** The parked messages take turns, so that those which are always refused delay no others. */
   #repeatTransfers(): void {
-    const next = this.#successorQueue ?? this.#declaration().deadLetters
+    const hasLimits = (this.#successorQueue ?? this.#declaration().deadLetters) !== undefined
     const parked = [...this.#unheldItems()].filter(
       ({ isParked, isLeaving, position }) => isParked && !isLeaving && position >= this.#repeatFrom,
     )
     this.#repeatFrom = parked[TRANSFERS_MAX]?.position ?? 0
     for (const item of parked.slice(0, TRANSFERS_MAX)) {
-      if (next === undefined) this.#unpark(item)
-      else this.#transfer(item, next)
+      if (!hasLimits && (item.reason === 'attempts-max' || item.reason === 'deliveries-max'))
+        this.#unpark(item)
+      else this.#transfer(item, this.#successorQueue ?? this.#deadLetterQueue)
     }
   }
 }

@@ -16,6 +16,7 @@ import type {
 } from '../../../core/ports/storage/session-journal.ts'
 import { queuedBytes, type Publication } from '../../../core/publication.ts'
 import type { MqttServices } from '../../mqtt/mqtt-services.ts'
+import { isDefaultDeadLetters } from '../../../core/queues/dead-letter-queue.ts'
 import { isDelay } from '../../../core/queues/delay-queue.ts'
 import {
   topicAckOf,
@@ -34,12 +35,12 @@ import {
 import type { DeliveryQueue } from '../../mqtt/session/delivery-queue.ts'
 import type { SweptMessage } from '../../mqtt/session/message-expiry.ts'
 import { Session } from '../../mqtt/session/session.ts'
-import { isTransferred, parseConnectorOrigin, parseTarget, type TargetedMessage } from './dead-letter.ts'
+import { isTransferred, parseTarget, type TargetedMessage } from './dead-letter.ts'
 import { EnqueueTimes } from './enqueue-times.ts'
 import { RecentIds } from './recent-ids.ts'
 import { isFor } from './key-order.ts'
-import { encodeMetadata, queuedCopyOf } from './message-metadata.ts'
-import { newOrigin } from './message-origin.ts'
+import { queuedCopyOf } from './message-metadata.ts'
+import { storedFormOf } from './stored-form.ts'
 import type { QueueRecords } from '../queue-records.ts'
 
 /**
@@ -50,8 +51,9 @@ const POSITIONS = 1_000_000
 
 /**
  * The session that stores one partition of a durable queue; its client is a dispatcher. It keeps matching messages, including QoS 0. At its
- * `maxBytes`, or as a stream log, it drops the oldest, unless it can refuse the new one (`hasRoomFor`). At its share of the disk, and while
- * the node's heap or disk is nearly full, it drops new QoS 0 messages; others are refused or deferred before they reach it.
+ * `maxBytes`, or as a stream log or default dead-letter queue, it drops the oldest, unless it can refuse the new one (`hasRoomFor`). At its
+ * share of the disk, and while the node's heap or disk is nearly full, it drops new QoS 0 messages; others are refused or deferred before
+ * they reach it.
  */
 export class QueueSession extends Session {
   /** The node's services, with the queue's limits in `options`. */
@@ -148,7 +150,11 @@ export class QueueSession extends Session {
 
   override get bytesMax(): number {
     const declaration = this.#declaration()
-    return declaration === undefined ? Infinity : partitionBytesMax(declaration, this.services.diskShare)
+    const { diskShare, room } = this.services
+    // Dead letters are stored even on a full disk, so that their source can drain.
+    const isOnFullDisk = isDefaultDeadLetters(declaration) && room.isFull && room.usableDiskBytes === 0
+    if (isOnFullDisk && this.sharesDisk) return diskShare.floors.sessionBytes
+    return declaration === undefined ? Infinity : partitionBytesMax(declaration, diskShare)
   }
 
   protected override get sharesDisk(): boolean {
@@ -161,7 +167,8 @@ export class QueueSession extends Session {
 
   /** True if the queue drops its oldest messages at its limit, instead of refusing its publishers. */
   get #isTrimmed(): boolean {
-    return !this.sharesDisk || this.#declaration()?.usage === 'streamed'
+    const usage = this.#declaration()?.usage
+    return !this.sharesDisk || usage === 'streamed' || usage === 'dead-letters'
   }
 
   /** See `LocalDelivery.refusesPublishers`. */
@@ -278,7 +285,7 @@ export class QueueSession extends Session {
    * that group alone.
    */
   override hasRoomFor(publication: Publication): boolean {
-    if (isResizeMarkerTopic(publication.topic)) return true
+    if (isResizeMarkerTopic(publication.topic) || isDefaultDeadLetters(this.#declaration())) return true
     if (!this.#isForThisPartition(publication)) return true
     const name = this.#queueName
     if (isGroupName(name) && !publication.topic.startsWith(queuePrefix(name))) return true
@@ -305,7 +312,7 @@ export class QueueSession extends Session {
   }
 
   override addsToBacklog(publication: Publication): boolean {
-    if (isResizeMarkerTopic(publication.topic)) return false
+    if (isResizeMarkerTopic(publication.topic) || isDefaultDeadLetters(this.#declaration())) return false
     if (this.departure !== undefined && !super.addsToBacklog(publication)) return false
     // A message has no id before it is routed, and may then belong to any partition.
     return publication.id === undefined || this.#isForThisPartition(publication)
@@ -445,7 +452,7 @@ export class QueueSession extends Session {
     from?: NodeId,
     isPossiblyMissed?: boolean,
   ): void {
-    const { timeline, random, room } = this.services
+    const { room } = this.services
     const { id } = publication
     const isAtShare = this.queue.byteCount >= this.shareBytes
     if (((room.isFull || isAtShare) && publication.qos === 0) || this.#isDelayFull(publication)) {
@@ -464,27 +471,8 @@ export class QueueSession extends Session {
     if (this.#mark !== undefined && this.queue.nextPosition >= this.#mark.positionsTo)
       this.open(this.#mark.declaration)
     const { nextPosition } = this.queue
-    const { topic, payload, qos, retain } = kept
-    let { properties, expiresAtMs } = kept
-    const enqueuedUs = this.times.next()
-    if (declaration?.maxAgeMs !== undefined) {
-      const ageMs = Math.max(0, Math.floor((enqueuedUs - (targeted?.enqueuedUs ?? enqueuedUs)) / 1000))
-      const remainingMs = Math.max(0, declaration.maxAgeMs - ageMs)
-      expiresAtMs = Math.min(expiresAtMs ?? Infinity, timeline.now() + remainingMs)
-    }
-    const isRedriven = targeted?.isRedriven === true
-    let origin: string | undefined
-    let shortenedByMs: number | undefined
-    if (declaration?.connector !== undefined) {
-      const { id: queueId } = declaration.part?.of ?? declaration
-      const returning = parseConnectorOrigin(publication, queueId)
-      if (returning === undefined) origin = newOrigin(publication, queueId, enqueuedUs, random)
-      else ({ origin, properties } = returning)
-      if (expiresAtMs !== undefined) shortenedByMs = Math.floor((kept.expiresAtMs ?? Infinity) - expiresAtMs)
-    }
-    const publisher = encodeMetadata({ enqueuedUs, deliveries: 0, isRedriven, shortenedByMs, origin })
     super.deliver(
-      { topic, payload, qos, retain, properties, expiresAtMs, publisher, id: kept.id },
+      storedFormOf(publication, kept, targeted, declaration, this.times.next(), this.services),
       match.qos === 1 && !match.retainAsPublished ? match : { ...match, qos: 1, retainAsPublished: false },
       from,
       isPossiblyMissed,

@@ -19,6 +19,7 @@ import {
   queueNameOf,
 } from '../../../core/queues/queue-names.ts'
 import { partitionRoute, queueOfPartition, sumCounters } from '../../../core/queues/queue-partitions.ts'
+import type { Publication } from '../../../core/publication.ts'
 import type { MqttServices } from '../../mqtt/mqtt-services.ts'
 import { deadLetterOf, lateMessageOf } from '../partition/dead-letter.ts'
 import { OrphanedPartitions, type OrphanedPartitionsPorts } from './orphaned-partitions.ts'
@@ -39,6 +40,8 @@ const SUBSCRIPTION_OPTIONS = {
 export interface OwnedQueuesPorts extends OrphanedPartitionsPorts {
   readonly services: Pick<MqttServices, 'ownership' | 'barrier'>
   readonly queues: QueueRecords
+  /** Like `publish`, for a default dead-letter queue, which may not exist yet. */
+  readonly storeDeadLetter: (letter: Publication) => Promise<boolean>
   /** The ready members that support queues. This node is among them only while it is ready. */
   readonly candidates: () => readonly NodeId[]
   /** False if the member lacks a capability or retained index that the partition needs, or is dedicated to an index that it does not need. */
@@ -335,13 +338,14 @@ export class OwnedQueues {
   }
 
   async #transfer(message: Item, from: QueueDeclaration, to: string): Promise<boolean> {
-    if (this.#ports.queues.get(to) === undefined) return false
+    const { queues, publish, storeDeadLetter } = this.#ports
     const queue = { id: from.id, name: queueOfPartition(from.name) }
     const { reason } = message
     const isLate = to === queue.name || reason === undefined
-    return this.#ports.publish(
-      isLate ? lateMessageOf(message, queue) : deadLetterOf(message, queue, to, reason),
-    )
+    if (!isLate && from.deadLetters === undefined)
+      return storeDeadLetter(deadLetterOf(message, queue, to, reason))
+    if (queues.get(to) === undefined) return false
+    return publish(isLate ? lateMessageOf(message, queue) : deadLetterOf(message, queue, to, reason))
   }
 
   /**

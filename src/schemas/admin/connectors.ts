@@ -19,9 +19,7 @@ const countersShape = {
   sent: z.number().describe('This and the following counters restart when a node opens a partition.'),
   failures: z.number().describe('Failed attempts to connect or to send.'),
   rejected: z.number().describe('Messages that the destination rejected permanently.'),
-  dropped: z
-    .number()
-    .describe('Dropped because the backlog was full, or rejected without a dead-letter queue.'),
+  dropped: z.number().describe('Dropped because the backlog was full.'),
   expired: z.number(),
   imported: z.number().describe('Inbound messages that a bridge published in this cluster.'),
   importsDropped: z.number().describe('Inbound messages that a bridge dropped.'),

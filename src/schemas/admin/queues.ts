@@ -33,9 +33,7 @@ const statusSchema = z.object({
     ),
   refused: z.number(),
   deadLetters: z.number(),
-  dropped: z
-    .number()
-    .describe('Dropped because the queue was full, or rejected without a dead-letter queue.'),
+  dropped: z.number().describe('Dropped because the queue was full.'),
   expired: z.number().describe('Discarded because of maxAgeMs or their Message Expiry Interval.'),
   paused: z
     .object({
@@ -81,10 +79,10 @@ const queueViewSchema = declarationSchema.extend({
       'Set if the queue has no limit of its own. `maxBytes` is then its current share of the responding node’s disk.',
     ),
   usage: z
-    .enum(['consumed', 'streamed'])
+    .enum(['consumed', 'streamed', 'dead-letters'])
     .optional()
     .describe(
-      '`streamed` if clients have only read the queue as a stream, so that it is trimmed at its share of the disk.',
+      '`streamed` if clients have only read the queue as a stream, and `dead-letters` for a default dead-letter queue. Both are trimmed at their share of the disk.',
     ),
   isConnector: z
     .literal(true)
@@ -121,7 +119,7 @@ const lookSchema = z
         encoding: z.enum(['text', 'base64']),
         deadLetter: z
           .object({
-            source: z.string().describe('The queue that dead-lettered the message.'),
+            source: z.string().describe('The queue that dead-lettered the message, or webhook/NAME.'),
             reason: z.string().describe('rejected, attempts-max or deliveries-max.'),
           })
           .optional(),

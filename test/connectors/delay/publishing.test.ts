@@ -182,7 +182,7 @@ describe('A message to $delayed/N/TOPIC', function () {
       properties: { userProperties: { 'grapevine-delayed': header } },
     })
     await delay.pass(1)
-    assert.deepEqual([subscriber.topics, delay.status.queue.dropped], [[], 1])
+    assert.deepEqual([subscriber.topics, delay.status.queue.deadLetters], [[], 1])
   })
 
   it('is an ordinary message again once the only delay connector is deleted', async () => {
