@@ -1,3 +1,4 @@
+import type { FileHistory } from '../file-history.ts'
 import type { NodeId } from '../ids.ts'
 import type { Publication } from '../publication.ts'
 
@@ -43,6 +44,8 @@ export interface QueueDeclaration {
   readonly connector?: ConnectorDefinition | undefined
   /** Remote filters of earlier bridge definitions with this name, newest last. The remote session may still subscribe to them. */
   readonly formerRemoteFilters?: readonly string[] | undefined
+  /** Absent if no configuration file has defined the queue. */
+  readonly fileHistory?: FileHistory | undefined
   /** Number of updates to the options; absent if there were none. */
   readonly revision?: number | undefined
   /** Serial number, unique in the cluster, of the resize that created the current partitions; absent if the queue was never resized. */
@@ -108,7 +111,7 @@ export type QueueOptions = Omit<
 
 /** New values for some options of a queue. Null removes an optional one. */
 export type QueueChanges = {
-  readonly [Name in Exclude<keyof QueueOptions, 'name' | 'connector'>]?:
+  readonly [Name in Exclude<keyof QueueOptions, 'name' | 'connector' | 'fileHistory'>]?:
     QueueOptions[Name] | (undefined extends QueueOptions[Name] ? null : undefined)
 }
 

@@ -1,4 +1,5 @@
 /** Rules check and change each message on the node that receives it. docs/use/RULES.md describes them. */
+import type { FileHistory } from '../file-history.ts'
 import type { Publication } from '../publication.ts'
 import type { QoS } from '../qos.ts'
 import type { Clock } from './clock.ts'
@@ -17,6 +18,8 @@ export interface RuleList {
   /** Counts the changes from 1. It is 0 until a list is stored. */
   readonly revision: number
   readonly rules: readonly RuleDefinition[]
+  /** Absent if release 0.7.0 wrote the list. */
+  readonly fileHistory?: FileHistory | undefined
 }
 
 export interface MessageOrigin {

@@ -53,6 +53,7 @@ const fields = objectFormat<QueueDeclaration>({
   partitions: 'partitions',
   connector: 'connector',
   formerRemoteFilters: 'formerRemoteFilters',
+  fileHistory: 'fileHistory',
   revision: 'revision',
   resizeNumber: 'growth',
   resizeId: 'resizeId',

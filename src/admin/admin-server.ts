@@ -21,6 +21,7 @@ import { crossSiteFault, isFromAnotherOrigin } from './cross-site-guard.ts'
 import { addTenantGateway } from './tenant-gateway.ts'
 import { AdminApi } from './admin-api.ts'
 import { AdminError, refuse } from './admin-error.ts'
+import { askMembersAs, type AskMembers } from './ask-members.ts'
 import { ROUTES, type RoutePorts } from './routes.ts'
 
 /**
@@ -54,6 +55,8 @@ export interface AdminServerOptions extends Omit<RoutePorts, 'stats' | 'historyB
 export interface AdminServer {
   /** Base URL with the actual port; empty if the server does not listen. */
   readonly url: string
+  /** Queries the members with a viewer's rights, also if the server does not listen. */
+  readonly ask: AskMembers
   /** Aborts open requests and stops the server. Idempotent. */
   close(): Promise<void>
 }
@@ -111,7 +114,8 @@ export async function createAdminServer(options: AdminServerOptions): Promise<Ad
     if (isFirstWorker) historyBackups.start(api.nodeId)
     addDashboard(app)
     await app.ready()
-    return { url: enabled && isFirstWorker ? await listen(app, options) : '', close }
+    const ask = askMembersAs({ name: 'node', role: 'viewer', from: '' }, send, source)
+    return { url: enabled && isFirstWorker ? await listen(app, options) : '', ask, close }
   } catch (error) {
     await close()
     throw listenError(error, options)

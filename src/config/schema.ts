@@ -312,7 +312,7 @@ export const configSchema = z.strictObject({
       .array(queueSchema)
       .default([])
       .describe(
-        'durable queues to create if they do not exist; existing queues are not changed. As a flag or variable: [{name: orders, filters: [orders/#]}]',
+        'durable queues to create; a start applies edits, except to a queue that was changed through the admin API. As a flag or variable: [{name: orders, filters: [orders/#]}]',
       ),
     sessionMessagesMax: integer(1, 10_000_000)
       .optional()
@@ -400,12 +400,12 @@ export const configSchema = z.strictObject({
     .array(connectorSchema)
     .default([])
     .describe(
-      'bridges, cluster links, sinks and the delay connector to create if they do not exist; use `grapevine connectors apply` to change an existing one. As a flag or variable: [{name: lake, type: kafka, …}]',
+      'bridges, cluster links, sinks and the delay connector to create; a start applies edits, except to a connector that was changed through the admin API. As a flag or variable: [{name: lake, type: kafka, …}]',
     ),
   rules: rulesSchema
     .default([])
     .describe(
-      'message rules to store if the cluster has never had any; use `grapevine rules apply` to change them',
+      'message rules; a start applies additions, edits and removals, except to a rule that was changed through the admin API',
     ),
   hooks: hooksSchema,
   observability: section({

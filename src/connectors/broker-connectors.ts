@@ -207,7 +207,7 @@ export class BrokerConnectors implements ConnectorControl, Feature {
 }
 
 /** Returns `current` with the new definition (`current` itself if unchanged), or a refusal. Keeps the partition count. */
-function withDefinition(
+export function withDefinition(
   current: QueueDeclaration,
   definition: ConnectorDefinition,
   expectedRevision: number | undefined,

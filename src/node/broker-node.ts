@@ -70,7 +70,7 @@ export class BrokerNode implements NodeStatusSource {
   readonly diskWatchdog: DiskWatchdog
   /** Set before a stop that nobody requested. The node is then not retired, so that its peers report it as down. */
   hasFailed = false
-  readonly #lifecycles: readonly Feature[]
+  readonly #lifecycles: Feature[]
   readonly #ports: BrokerPorts & { readonly clock: ClusterClock }
   readonly #options: BrokerOptions
   readonly #metrics: readonly Metric[]
@@ -126,6 +126,11 @@ export class BrokerNode implements NodeStatusSource {
       ...ports.portMetrics,
     ]
     this.#listen()
+  }
+
+  /** Appends a feature that needs adapters which are built on this broker. Call it before `start`. */
+  addFeature(feature: Feature): void {
+    this.#lifecycles.push(feature)
   }
 
   /** Restores sessions, joins the cluster and starts the interest exchange. For `whenPromoted`, see `MqttBroker.restore`. */

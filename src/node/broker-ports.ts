@@ -132,7 +132,7 @@ export interface BrokerOptions {
   readonly forwarding: OutboxLimits
   /** Replaces `BACKLOG_FLOORS`. Only the simulator and tests set it. */
   readonly backlogFloors?: BacklogFloors | undefined
-  /** The rules to store if the cluster has never had any. */
+  /** The rules that apply until the cluster has stored any. */
   readonly rules?: readonly RuleDefinition[]
   /** Durable queues to declare at startup, including those of connectors. */
   readonly declared?: readonly QueueOptions[]

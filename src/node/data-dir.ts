@@ -17,7 +17,7 @@ const RUN_FILE = 'machine-run'
 const DISCARD_FILE = 'discard-replica'
 /** Releases up to 0.7.0 counted the lost events of each webhook in this file. */
 const WEBHOOK_LOSS_FILE = 'webhook-losses'
-/** Holds the names of the queues and connectors that the configuration had at the last start. */
+/** Holds the versions of the queues, connectors and rules that the configuration had at the last start. */
 const DECLARED_FILE = 'declared'
 /** Holds the times of the node's recent crashes, and whether it is running. */
 const CRASH_FILE = 'crashes'
@@ -173,20 +173,17 @@ export function crashFile(dir: string): NoteFile {
   return noteFile(dir, CRASH_FILE)
 }
 
+/** Returns the record of `ConfigFollower`. */
+export function declaredFile(dir: string): NoteFile {
+  return noteFile(dir, DECLARED_FILE)
+}
+
 export function tokenHistoryFile(dir: string): NoteFile {
   return noteFile(dir, TOKEN_FILE, 0o600)
 }
 
 function noteFile(dir: string, name: string, mode?: number): NoteFile {
   return { read: () => readNote(dir, name), write: text => writeNote(dir, name, text, mode) }
-}
-
-/** Records the names of the configured queues and connectors, and returns those of the previous start. Throws DATA_DIR_UNWRITABLE. */
-export async function swapDeclaredNames(dir: string, names: readonly string[]): Promise<string[]> {
-  const before = await readNote(dir, DECLARED_FILE)
-  const text = names.join('\n') || undefined
-  if (text !== before) await writeNote(dir, DECLARED_FILE, text)
-  return before?.split('\n') ?? []
 }
 
 async function readNote(dir: string, name: string): Promise<string | undefined> {

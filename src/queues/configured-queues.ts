@@ -2,7 +2,7 @@
  * Holds back all publishers of a starting node until it routes to the queues and connectors in its configuration. Only a serving node
  * creates partitions, so without this wait the first messages could be acknowledged and miss them.
  *
- * If one of them is new, the other members must route to it too, so that a program can publish through any node once this one is ready.
+ * If one of them is new or edited, the other members must route to it too, so that a program can publish through any node once this one is ready.
  */
 import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import type { Timer } from '../../core/ports/clock.ts'
@@ -27,6 +27,8 @@ export class ConfiguredQueues implements Feature {
   readonly #ready = Promise.withResolvers<void>()
   /** Resolves when `isReady` becomes true. */
   readonly ready = this.#ready.promise
+  /** Returns the names of the edited definitions that are not in effect on all members yet. */
+  pendingEdits: () => readonly string[] = () => []
   readonly #ports: ConfiguredQueuesPorts
   readonly #isAnyConfigured: boolean
   readonly #missing: Set<string>
@@ -80,7 +82,7 @@ export class ConfiguredQueues implements Feature {
   }
 
   #awaited(): readonly string[] {
-    return this.#missing.size > 0 ? [...this.#missing] : this.#new
+    return this.#missing.size > 0 ? [...this.#missing] : [...this.#new, ...this.pendingEdits()]
   }
 
   async #poll(): Promise<void> {
@@ -90,7 +92,8 @@ export class ConfiguredQueues implements Feature {
     if (this.#isStopped) return
     for (const [index, name] of names.entries()) if (routed[index] === true) this.#missing.delete(name)
     const needsConfirmation = this.#new.length > 0 && !this.isReady
-    if (this.#missing.size === 0 && (!needsConfirmation || confirmation.poll())) return this.#open()
+    const isRouted = this.#missing.size === 0 && (this.isReady || this.pendingEdits().length === 0)
+    if (isRouted && (!needsConfirmation || confirmation.poll())) return this.#open()
     this.#pollTimer = clock.schedule(this.isReady ? POLL_AFTER_TIMEOUT_MS : POLL_MS, () => void this.#poll())
   }
 

@@ -1,10 +1,10 @@
-/** Keeps this node's compiled rules equal to the cluster's, and stores the configured ones if the cluster has never had any. */
+/** Keeps this node's compiled rules equal to the cluster's, and changes those. */
 import type { CoordinationContext } from '../../coordination/coordination-context.ts'
 import { SettingFollower } from '../../coordination/settings/setting-follower.ts'
 import { withRetries } from '../../coordination/store/store-calls.ts'
 import { ruleSetting } from './rule-setting.ts'
 import { isSameJson } from '../../core/json-value.ts'
-import type { Timer } from '../../core/ports/clock.ts'
+import { EMPTY_HISTORY } from '../../core/file-history.ts'
 import type { Feature } from '../../core/ports/feature.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type {
@@ -20,9 +20,6 @@ import type { MqttOptions } from '../mqtt/mqtt-options.ts'
 import { counter } from '../../core/metric-builders.ts'
 
 const LOAD_TIMEOUT_MS = 30_000
-const SEED_RETRY_MS = 1000
-const DRIFT =
-  "the rules differ between this node's configuration and the cluster, and the cluster's stay in use; correct the configuration, or run grapevine rules apply --file FILE"
 const COUNTERS = [
   ['matched', 'Messages that matched a filter of the rule.'],
   ['applied', 'Messages on which the action of the rule took effect.'],
@@ -48,10 +45,6 @@ export class BrokerRules implements RuleControl, Feature {
   readonly #follower: SettingFollower<RuleList>
   /** False while the cluster has never stored rules. */
   #isStored = false
-  /** True if the stored rules have differed from the configured ones ever since this node first saw them. */
-  #hasDrift: boolean | undefined
-  #seedRetry: Timer | undefined
-  #isStopped = false
 
   constructor(ports: RulePorts, options: RuleOptions) {
     this.#ports = ports
@@ -67,19 +60,7 @@ export class BrokerRules implements RuleControl, Feature {
     this.#follower.start()
   }
 
-  serve(): void {
-    void this.#seed()
-  }
-
-  async #seed(): Promise<void> {
-    if (this.#isStopped || this.#isStored || this.list.rules.length === 0) return
-    await this.apply(this.list.rules, 0).catch(() => undefined)
-    this.#seedRetry = this.#ports.clock.schedule(SEED_RETRY_MS, () => void this.#seed())
-  }
-
   stop(): void {
-    this.#isStopped = true
-    this.#seedRetry?.cancel()
     this.#follower.close()
   }
 
@@ -100,12 +81,27 @@ export class BrokerRules implements RuleControl, Feature {
     })
   }
 
-  explain(topic: string): ReturnType<RuleControl['explain']> {
-    return { ...this.compiled.explain(topic), hook: this.#ports.ingress.hook?.matches(topic) === true }
+  /**
+   * Stores the result of `merge` by compare-and-swap, unless it is undefined. `merge` gets undefined if the cluster has never had rules.
+   * Resolves to true if the stored rules have changed. A corrupt record is left to the operator.
+   */
+  async follow(
+    merge: (stored: RuleList | undefined) => Omit<RuleList, 'revision'> | undefined,
+  ): Promise<boolean> {
+    for (;;) {
+      const atRevision = await this.#refresh()
+      const stored = this.#isStored ? this.list : undefined
+      const merged = stored?.revision === 0 ? undefined : merge(stored)
+      if (merged === undefined) return false
+      const isChanged = !isSameJson(merged.rules, stored?.rules)
+      if (!isChanged && isSameJson(merged.fileHistory, stored?.fileHistory)) return false
+      const list = { revision: this.list.revision + (isChanged ? 1 : 0), ...merged }
+      if (await this.#follower.write('', list, atRevision)) return isChanged && stored !== undefined
+    }
   }
 
-  warnings(): string[] {
-    return this.#hasDrift === true ? [DRIFT] : []
+  explain(topic: string): ReturnType<RuleControl['explain']> {
+    return { ...this.compiled.explain(topic), hook: this.#ports.ingress.hook?.matches(topic) === true }
   }
 
   metrics(): Metric[] {
@@ -122,7 +118,8 @@ export class BrokerRules implements RuleControl, Feature {
       const rules = change()
       if ('refusal' in rules) return rules
       if (this.#isStored && isSameJson(rules, this.list.rules)) return this.list
-      const list = { revision: this.list.revision + 1, rules }
+      const fileHistory = this.#isStored ? this.list.fileHistory : EMPTY_HISTORY
+      const list = { revision: this.list.revision + 1, rules, fileHistory }
       if (await this.#follower.write('', list, atRevision)) return list
     }
   }
@@ -138,10 +135,6 @@ export class BrokerRules implements RuleControl, Feature {
     if (list === undefined || (this.#isStored && isSameJson(list, this.list))) return
     this.#isStored = true
     const { logger } = this.#ports
-    const { rules: configured = [] } = this.#options
-    const differs = configured.length > 0 && !isSameJson(configured, list.rules)
-    if (differs && this.#hasDrift === undefined) logger.warn(DRIFT, { event: 'config.not-applied' })
-    this.#hasDrift = differs && this.#hasDrift !== false
     this.list = list
     this.compiled = this.#install(this.compiled)
     logger.info('rules loaded', { event: 'rule.loaded', revision: list.revision, count: list.rules.length })

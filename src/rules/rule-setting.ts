@@ -1,5 +1,6 @@
 /** The cluster's rules: one record in the coordination store, cached on every node. A node never returns to an earlier revision. */
-import { isCount, isString, listOf, objectOf, requiredFields } from '../../core/json-value.ts'
+import { isFileHistory } from '../../core/file-history.ts'
+import { isCount, isString, listOf, objectOf, requiredFields, validFields } from '../../core/json-value.ts'
 import type { FollowedKind } from '../../coordination/settings/setting-kind.ts'
 import type { RuleList } from '../../core/ports/rules.ts'
 import { encodeRecord, parseRecord } from '../../coordination/records/json-record.ts'
@@ -22,7 +23,13 @@ export const ruleSetting: FollowedKind<RuleList> = {
   name: 'rules',
   prefix: ({ root }) => `${root}settings/rules`,
   encode: encodeRecord,
-  decode: bytes => requiredFields(parseRecord(bytes), listShape) ?? UNREADABLE,
+  decode(bytes) {
+    const record = parseRecord(bytes)
+    const list = requiredFields(record, listShape)
+    return list === undefined
+      ? UNREADABLE
+      : { ...list, ...validFields(record, { fileHistory: isFileHistory }) }
+  },
   supersedes: (cached, stored) => cached.revision > (stored?.revision ?? 0),
   isVersioned: true,
 }

@@ -5,7 +5,7 @@
 import { flushCompileCache } from 'node:module'
 import { fenceEarlierIncarnations } from '../../../coordination/peer-leases/operator-fence.ts'
 import { coordinationKeys } from '../../../coordination/records/keys.ts'
-import { createAdminServer, type AdminServerOptions } from '../../admin/admin-server.ts'
+import { createAdminServer, type AdminServer, type AdminServerOptions } from '../../admin/admin-server.ts'
 import { Callers } from '../../admin/callers.ts'
 import { givenSources } from '../../config/listener-rules.ts'
 import { refuseUnknownKeys } from '../../config/parse-config.ts'
@@ -32,6 +32,7 @@ import { AdminCertificate } from './admin-certificate.ts'
 import { CertificateMonitor } from './certificate-monitor.ts'
 import { CERTIFICATE_POLL_MS, CertificateWatcher } from './certificate-watcher.ts'
 import { Closers } from './closers.ts'
+import { followConfig } from './configured/follow-config.ts'
 import { countFailedStart, withdrawRefusedStart } from './failed-start.ts'
 import { EtcdMonitor } from './etcd-monitor.ts'
 import { isFailedOver } from './joining-name.ts'
@@ -150,11 +151,13 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
       logger,
     })
     const { isTrial } = membership
-    const warnings = await watchWarnings(startup, broker, etcd, expiry, modeDrift, crashes, isTrial)
+    const nodeWarnings = await watchWarnings(startup, broker, etcd, expiry, modeDrift, crashes, isTrial)
+    const follower = followConfig(startup, broker, () => admin.ask)
+    const warnings = () => [...nodeWarnings(), ...follower.warnings()]
     const tlsListeners = () => tlsEngines.status()
     const adminParts = { reload, callers, users, warnings, tlsListeners, certificate }
-    const adminUrl = await openAdmin(startup, storage, membership, opened, adminParts)
-    const node = await joinCluster(startup, membership, opened, reload, crashes, adminUrl)
+    const admin = await openAdmin(startup, storage, membership, opened, adminParts)
+    const node = await joinCluster(startup, membership, opened, reload, crashes, admin.url)
     published?.start(settings => broker.coordinator.presence.describe({ settings }), configFile?.last)
     return node
   } catch (error) {
@@ -208,7 +211,7 @@ function watchCertificates(
   })
 }
 
-/** Opens the admin server and its backup service, and returns the server's URL, which is empty if it does not listen. */
+/** Opens the admin server and its backup service. */
 async function openAdmin(
   startup: Startup,
   { disk, integrity: { scrubber } }: NodeStorage,
@@ -218,7 +221,7 @@ async function openAdmin(
     AdminServerOptions,
     'reload' | 'callers' | 'users' | 'warnings' | 'tlsListeners' | 'certificate'
   >,
-): Promise<string> {
+): Promise<AdminServer> {
   const { config, components, ports, closers } = startup
   const { worker, siblings } = components
   const { clock, logger } = ports
@@ -251,7 +254,7 @@ async function openAdmin(
     memberIdOf: name => findConfigured(broker.coordinator.members, name)?.nodeId ?? name,
   })
   closers.add(() => admin.close())
-  return admin.url
+  return admin
 }
 
 async function joinCluster(

@@ -1,9 +1,7 @@
 import type { StatusWarning } from '../../admin/routes/status-routes.ts'
-import { swapDeclaredNames } from '../data-dir.ts'
 import type { BrokerNode } from '../broker-node.ts'
 import type { CrashHistory } from '../crash-history.ts'
 import type { CertificateMonitor } from './certificate-monitor.ts'
-import { ConfigDrift } from './config-drift.ts'
 import type { EtcdMonitor } from './etcd-monitor.ts'
 import type { ModeDrift } from './mode-drift.ts'
 import type { Startup } from './startup.ts'
@@ -17,7 +15,7 @@ const SET_ASIDE =
 /** Logs the ways in which the node departs from its configuration. Returns a function that lists them, and a crash loop, for `grapevine status`. */
 export async function watchWarnings(
   { config, components: { worker }, ports: { logger } }: Startup,
-  { features: { queues, rules }, coordinator }: BrokerNode,
+  { coordinator }: BrokerNode,
   etcd: EtcdMonitor,
   certificates: CertificateMonitor,
   modeDrift: ModeDrift,
@@ -32,15 +30,6 @@ export async function watchWarnings(
   if (worker !== undefined && worker.workers[0] !== config.node.id) return crashWarnings
   if (isTrial) logger.warn(TRIAL, { event: 'restore.trial' })
   const trial = isTrial ? [{ name: 'trial', detail: TRIAL }] : []
-  const configured = [...config.queues.declared, ...config.connectors]
-  const names = configured.map(({ name }) => name)
-  const drift = new ConfigDrift(
-    configured,
-    await swapDeclaredNames(config.node.dataDir, names),
-    queues.records,
-    logger,
-  )
-  queues.onKnown(() => drift.check())
   await certificates.start()
   return () => [
     ...crashWarnings(),
@@ -59,7 +48,6 @@ export async function watchWarnings(
       .memberWarnings()
       .map(detail => ({ name: 'etcd member', kind: 'etcd-member-down' as const, detail })),
     ...certificates.warnings().map(warning => ({ ...warning, kind: 'certificate' as const })),
-    ...[...drift.warnings(), ...modeDrift.warnings()].map(detail => ({ name: 'configuration', detail })),
-    ...(rules?.warnings() ?? []).map(detail => ({ name: 'rules', detail })),
+    ...modeDrift.warnings().map(detail => ({ name: 'configuration', detail })),
   ]
 }

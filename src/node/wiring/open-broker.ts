@@ -3,7 +3,6 @@ import { packageVersion } from '../../config/package-version.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import { connectorTypes } from '../../connectors/types/connector-types.ts'
 import { readSecret } from '../../connectors/types/secret-files.ts'
-import { connectorQueue } from '../../../core/queues/connector-queue.ts'
 import { limits } from '../../../core/limits.ts'
 import type { RetainedMaxima } from '../../../core/retained/limit-usage.ts'
 import type { AccessPolicy } from '../../../core/ports/access-policy.ts'
@@ -26,6 +25,7 @@ import { LoadShedder } from '../load-shedder.ts'
 import { standaloneMesh } from '../mesh.ts'
 import { listenerMetrics } from '../metrics/listener-metrics.ts'
 import { storeMetrics } from '../metrics/store-metrics.ts'
+import { configuredQueuesOf } from './configured/queue-definitions.ts'
 import type { NodeMembership } from './open-membership.ts'
 import type { NodeReplication } from './open-replication.ts'
 import type { NodeStorage } from './open-storage.ts'
@@ -178,7 +178,7 @@ function brokerOptions(config: NodeConfig, derived: RetainedMaxima): BrokerOptio
     coordination: { ...coordination, onOwnerLost, storedWillBytesMax, failoverAfterMs },
     routing: config.routing,
     rules: config.rules,
-    declared: [...config.queues.declared, ...config.connectors.map(connectorQueue)],
+    declared: configuredQueuesOf(config),
     retained: {
       digestIntervalMs: config.retained.digestIntervalMs,
       inlineBytesMax: config.retained.inlineBytesMax,
