@@ -344,7 +344,7 @@ function makeWorld({
   workers = 1,
   minutes,
   replicationFactor = 1,
-  inSyncReplicasMin = 1,
+  inSyncReplicasMin,
   isDetailed = false,
   hasQueues = false,
   hasConnectors = false,

@@ -78,13 +78,12 @@ export class ProbeWorkload {
   }
 
   #periodOf({ name, node, atMs, durationMs }: Fault & { kind: 'machine' }): DiskFaultPeriod {
-    const { replicationFactor, inSyncReplicasMin, machines } = this.#world
+    const { replicationFactor, inSyncPolicy, machines } = this.#world
     const period = { machine: node, fromMs: atMs, toMs: atMs + durationMs }
     if (name === criticalSpace.name)
       return { ...period, sessionOutageMs: HANDOVER_DEADLINE_MS, peerOutageMs: 0 }
-    const needsEveryReplica =
-      replicationFactor > 1 && inSyncReplicasMin >= Math.min(replicationFactor, machines.length)
-    const replacementMs = machines.length > inSyncReplicasMin ? FAILOVER_DEADLINE_MS : Infinity
+    const needsEveryReplica = inSyncPolicy !== 'never' && Math.min(replicationFactor, machines.length) === 2
+    const replacementMs = inSyncPolicy === 'always' && machines.length === 2 ? Infinity : FAILOVER_DEADLINE_MS
     return {
       ...period,
       sessionOutageMs: replicationFactor > 1 ? FAILOVER_DEADLINE_MS : Infinity,

@@ -2,7 +2,7 @@
 import type { BacklogFloors } from '../../core/disk-share.ts'
 import type { DiskSample } from '../checkers/checker.ts'
 import type { CrashDisk } from '../world/crash-disk.ts'
-import { backlogsOn, usedBytesOf } from '../world/disk-usage.ts'
+import { backlogsOn } from '../world/disk-usage.ts'
 import type { SimNode } from '../world/sim-node.ts'
 import type { World } from '../world/world.ts'
 
@@ -42,7 +42,7 @@ export function limitDisks(world: World): readonly DiskSample[] {
 /** Returns the machine's free space, which is negative if its rows do not fit. */
 function updateFreeSpace(world: World, workers: readonly SimNode[], sizeBytes: number): number {
   const disks = workers.flatMap(({ disk, replicaDisks }) => [disk, ...replicaDisks.all])
-  const freeBytes = disks.reduce((rest, disk) => rest - usedBytesOf(disk), sizeBytes)
+  const freeBytes = disks.reduce((rest, disk) => rest - disk.usedBytes, sizeBytes)
   for (const { nodeId } of workers) {
     const capacity = world.capacityOf(nodeId)
     capacity.usableDiskBytes = capacity.isFull ? 0 : Math.max(0, freeBytes)

@@ -149,6 +149,12 @@ export class CrashDisk {
     for (const undo of undos.slice(kept).reverse()) this.apply(undo)
     this.#store = undefined
   }
+
+  get usedBytes(): number {
+    let bytes = 0
+    for (const [key, value] of this.entries) bytes += key.length + value.length
+    return bytes
+  }
 }
 
 export class CrashDiskStore extends SequencedStore implements Store {
@@ -171,6 +177,10 @@ export class CrashDiskStore extends SequencedStore implements Store {
     this.#clock = clock
     this.#disk = disk
     this.#reader = new MemoryStore({ clock, entries: disk.entries })
+  }
+
+  sizeBytes(): number {
+    return this.#disk.usedBytes
   }
 
   /** Without `Volume.hasAtomicWrites`, every batch gets the trailer, because a crash may keep any prefix of the batches. */

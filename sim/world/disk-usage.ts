@@ -21,12 +21,6 @@ interface MessageRow extends StoredBacklog {
 /** Decoded rows by value, because a long backlog is measured many times. */
 const messageRows = new WeakMap<Uint8Array, MessageRow | undefined>()
 
-export function usedBytesOf({ entries }: CrashDisk): number {
-  let bytes = 0
-  for (const [key, value] of entries) bytes += key.length + value.length
-  return bytes
-}
-
 export function backlogsOn({ entries }: CrashDisk): StoredBacklog[] {
   const backlogs = new Map<string, StoredBacklog>()
   for (const [key, value] of entries) {

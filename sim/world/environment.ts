@@ -5,6 +5,7 @@
  * Invariant: the seed determines everything. Each purpose has its own random generator, so extra draws for one purpose
  * do not shift the sequence of another.
  */
+import { inSyncPolicyOf, type InSyncPolicy } from '../../core/in-sync-policy.ts'
 import type { BacklogFloors } from '../../core/disk-share.ts'
 import type { SharedStrategy } from '../../routing/index/shared-tickets.ts'
 import type { NodeId } from '../../core/ids.ts'
@@ -52,7 +53,7 @@ export interface WorldOptions {
   /** Replication factor, as in `sessions.replicationFactor`. Default: 1. */
   readonly replicationFactor?: number
   /** Minimum number of in-sync replicas, as in `sessions.inSyncReplicasMin`. */
-  readonly inSyncReplicasMin?: number
+  readonly inSyncReplicasMin?: number | undefined
   /** True if nodes delete the replicas that they no longer need to host, which takes ten minutes. */
   readonly deletesReplicas?: boolean
   /** Durable queues that every node declares. Default: none. */
@@ -141,7 +142,7 @@ export abstract class Environment {
   readonly dedicatedMachines = new Set<NodeId>()
   readonly mode: SubscriptionMode
   readonly replicationFactor: number
-  readonly inSyncReplicasMin: number
+  readonly inSyncPolicy: InSyncPolicy
   readonly deletesReplicas: boolean
   readonly queues: readonly QueueOptions[]
   readonly users: WorldOptions['users']
@@ -177,7 +178,7 @@ export abstract class Environment {
     eventsMax,
     mode,
     replicationFactor = 1,
-    inSyncReplicasMin = 1,
+    inSyncReplicasMin,
     deletesReplicas = false,
     queues = [],
     users,
@@ -198,7 +199,7 @@ export abstract class Environment {
   }: WorldOptions) {
     this.cluster = cluster
     this.replicationFactor = replicationFactor
-    this.inSyncReplicasMin = inSyncReplicasMin
+    this.inSyncPolicy = inSyncPolicyOf(replicationFactor, inSyncReplicasMin)
     this.deletesReplicas = deletesReplicas
     this.queues = queues
     this.users = users

@@ -276,7 +276,7 @@ export class SimNode {
     }
     const replication = new LocalStoreReplication(context, {
       ...settings,
-      isRequired: this.#world.inSyncReplicasMin > 1,
+      inSyncPolicy: this.#world.inSyncPolicy,
       random: this.#world.processRandom(),
     })
     const promotions = new SimPromotions(this.#world, {

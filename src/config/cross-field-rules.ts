@@ -87,7 +87,7 @@ function checkDedicatedWorker({ node, coordination, retained }: NodeConfig, repo
 }
 
 function checkReplication({ sessions, coordination }: NodeConfig, report: ReportFault): void {
-  const { replicationFactor: factor, inSyncReplicasMin } = sessions
+  const { replicationFactor: factor, inSyncReplicasMin = 1 } = sessions
   const path = 'sessions.inSyncReplicasMin'
   if (inSyncReplicasMin > factor)
     report(path, `is greater than sessions.replicationFactor (${factor}); set both to 2, or remove it`)

@@ -252,14 +252,14 @@ export const configSchema = z.strictObject({
         'policy when a client’s session is on a node that is down and cannot fail over: wait refuses the client until that node returns; fresh starts a new session after one lease TTL',
       ),
     replicationFactor: integer(1, 3)
-      .default(2)
+      .default(3)
       .describe(
-        'replication factor: how many nodes store session data before it is acknowledged. With 2, sessions fail over to the replica when a node is lost; with 3, they survive the loss of two machines. Effectively 1 without etcd, and at most the number of machines',
+        'replication factor: how many machines store session data. With 2, sessions fail over to the replica when a node is lost; with 3, they also stay on two machines while the third restarts. Effectively 1 without etcd, and at most the number of machines',
       ),
     inSyncReplicasMin: integer(1, 2)
-      .default(1)
+      .optional()
       .describe(
-        'minimum in-sync replicas, counting the node itself. While no replica is in sync, 1 continues alone and reports that; 2 delays acknowledgements',
+        'minimum in-sync replicas, counting the node itself. While no replica is in sync, 1 continues alone and reports that; 2 delays acknowledgements. Unset: 2 while another machine can hold a replica and replicationFactor is 3, and otherwise 1',
       ),
     replicaLagMsMax: integer(100, 60_000)
       .default(1000)

@@ -97,7 +97,10 @@ function underReplicatedWarnings(
 ): HealthWarning[] {
   return replicas.flatMap(({ at, behindSinceMs }) => {
     if (behindSinceMs === null) return []
-    const reason = at === null ? 'the second needs a third machine' : `the replica on ${at} is lagging`
+    const reason =
+      at === null
+        ? 'the second needs a third machine with enough free disk space'
+        : `the replica on ${at} is lagging`
     const message = `${nodeId} has had only one in-sync replica since ${dateTime(behindSinceMs)} UTC: ${reason}`
     return warningOf('under-replicated', [nodeId], message)
   })

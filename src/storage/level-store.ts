@@ -45,6 +45,9 @@ export interface StoreSnapshot {
   close(): Promise<void>
 }
 
+/** A line of the property `leveldb.stats` begins with the level, its number of files and their size in MiB. */
+const LEVEL_STATS_LINE = /^ +\d+ +\d+ +(\d+) /gm
+
 interface Group {
   readonly operations: StoreOperation[]
   /** Sequence of the last batch in the group. */
@@ -118,6 +121,14 @@ export class LevelStore extends SequencedStore implements Store {
     const store = new LevelStore(files, openings, options)
     if (options.reclaim !== undefined) store.#startReclaiming(options.reclaim)
     return store
+  }
+
+  /** Counts the tables, in whole MiB per level. Returns 0 while the store is closed for a salvage. */
+  sizeBytes(): number {
+    const { database } = this.files
+    if (database.status !== 'open') return 0
+    const levels = database.getProperty('leveldb.stats').matchAll(LEVEL_STATS_LINE)
+    return levels.reduce((bytes, [, mib]) => bytes + Number(mib) * 2 ** 20, 0)
   }
 
   #startReclaiming({ logger, ...options }: ReclaimOptions): void {

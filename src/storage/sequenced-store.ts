@@ -125,4 +125,8 @@ export abstract class StoreWrapper extends SequencedStore {
   page(from: string, to: string, max: number): Promise<StorePage> {
     return this.store.page(from, to, max)
   }
+
+  sizeBytes(): number {
+    return this.store.sizeBytes?.() ?? 0
+  }
 }

@@ -26,14 +26,14 @@ export const runOptions = {
   operator: toggle('also switch the subscription mode, and drain and restart brokers, during the run'),
   'replication-factor': {
     ...TEXT,
-    defaultDescription: '2',
+    defaultDescription: '3',
     describe:
       '1 to 3; with 2, faults include the permanent loss of a broker and its disk, and with 3, of two brokers',
   },
   'in-sync-replicas-min': {
     ...TEXT,
-    defaultDescription: '1',
-    describe: 'with 2, acknowledgements wait while no replica is in sync',
+    describe:
+      'with 2, acknowledgements always wait while no replica is in sync, and with 1 never; unset as in sessions.inSyncReplicasMin',
   },
   queues: toggle('add a durable queue workload whose consumers acknowledge, reject, time out or crash'),
   connectors: toggle('add connectors whose destinations go down, time out and reject messages'),
@@ -74,8 +74,8 @@ export const runOptions = {
 
 export function runOf(argv: InferredOptionTypes<typeof runOptions>): Omit<ChaosOptions, 'seed'> {
   const { nodes, minutes, hours, 'power-cuts': hasPowerCuts } = argv
-  const replicationFactor = argv['replication-factor'] ?? '2'
-  const inSyncReplicasMin = argv['in-sync-replicas-min'] ?? '1'
+  const replicationFactor = argv['replication-factor'] ?? '3'
+  const inSyncReplicasMin = argv['in-sync-replicas-min']
   if (minutes !== undefined && hours !== undefined)
     throw new UsageError('--minutes and --hours are mutually exclusive')
   if (hasPowerCuts && replicationFactor === '1')
@@ -100,12 +100,10 @@ export function runOf(argv: InferredOptionTypes<typeof runOptions>): Omit<ChaosO
     isRoaming: argv.clients === 'roaming',
     isOperated: argv.operator,
     replicationFactor: wholeNumber('replication-factor', replicationFactor, 1, 3),
-    inSyncReplicasMin: wholeNumber(
-      'in-sync-replicas-min',
-      inSyncReplicasMin,
-      1,
-      Math.min(2, Number(replicationFactor)),
-    ),
+    inSyncReplicasMin:
+      inSyncReplicasMin === undefined
+        ? undefined
+        : wholeNumber('in-sync-replicas-min', inSyncReplicasMin, 1, Math.min(2, Number(replicationFactor))),
     hasQueues: argv.queues,
     hasConnectors: argv.connectors,
     hasRetained: argv.retained,

@@ -1,3 +1,4 @@
+import type { InSyncPolicy } from '../../in-sync-policy.ts'
 import type { Incarnation, NodeId } from '../../ids.ts'
 import type { HistoryGap, StorePosition } from '../../store-position.ts'
 import type { Member } from '../membership.ts'
@@ -28,8 +29,7 @@ export interface HostedReplica {
 export interface StoreReplication {
   /** True if replication is enabled for this node's store. */
   readonly isReplicated: boolean
-  /** True if replicated writes cannot commit without an in-sync replica. */
-  readonly isRequired: boolean
+  readonly inSyncPolicy: InSyncPolicy
   /** How many replicas a replicated store should have: the replication factor minus one. */
   readonly replicaCount: number
   /** The hosts of the replicas that hold every acknowledged write and keep up with new ones. */
@@ -40,6 +40,8 @@ export interface StoreReplication {
   readonly gaps: readonly HistoryGap[]
   /** Sets aside the hosted replicas that are newer than these members' data. Call before their links come up. */
   setMembers(members: readonly Member[]): void
+  /** Estimates the disk space that this node's store, and so each of its replicas, takes. */
+  storeBytes(): number
   /** Rows compared so far in a full resync with that host; 0 if none is running, as during a resync of changed rows only. */
   rowsCompared(host: NodeId): number
   /** Opens the hosted replicas that are not open yet. Call before links come up; it may be called again later. */
@@ -48,7 +50,7 @@ export interface StoreReplication {
   begin(incarnation: Incarnation, replicaRecord: InSyncRecord, timeline: { now(): number }): void
   /** Sets the host of each of the `replicaCount` replicas. A replica stays on its former host until the new one, if any, has caught up. */
   replicateTo(hosts: readonly (NodeId | undefined)[]): void
-  /** While set, commits require an in-sync replica even without `isRequired`. */
+  /** While set, commits require an in-sync replica even if `inSyncPolicy` is not `always`. */
   requireReplica(isRequired: boolean): void
   /**
    * Tests the replicas' disks, even while the local one is stalled. If an in-sync replica has written all earlier probes, sends another and

@@ -101,6 +101,8 @@ export interface Store {
   page(from: string, to: string, max: number): Promise<StorePage>
   /** Resolves when everything appended before the call is committed; rejects when the store failed. */
   flush(): Promise<void>
+  /** Estimates the disk space that the store takes. */
+  sizeBytes?(): number
   /** Absent if the store has no files of its own. */
   readonly files?: StoreFiles
   /** Absent if the store does not track its openings. */

@@ -64,14 +64,14 @@ export function assembleCluster(
 
 /** Creates the replica manager. Returns undefined if the node can neither have nor host a replica. */
 export function assembleReplication(
-  { clock, logger, replication, promotedReplicas }: BrokerPorts,
+  { clock, logger, room, replication, promotedReplicas }: BrokerPorts,
   options: BrokerOptions,
   { timeline, coordinator }: ClusterParts,
 ): ReplicaManager | undefined {
   if (replication === undefined) return undefined
   const { nodeId, promotedReplica, promotedReplicaMachine } = options
   return new ReplicaManager(
-    { clock, logger, timeline, replication, promotedReplicas, coordinator },
+    { clock, logger, room, timeline, replication, promotedReplicas, coordinator },
     { nodeId, ...placeOf(options) },
     promotedReplica === undefined
       ? undefined
@@ -81,7 +81,7 @@ export function assembleReplication(
 
 /** Returns the member record with which a broker joins. */
 export function describeMember(
-  { transport, clock, access, replication }: BrokerPorts,
+  { transport, clock, access, room, replication }: BrokerPorts,
   options: BrokerOptions,
   { mqttAddress, adminUrl }: BrokerAddresses,
 ): MemberDescription {
@@ -97,6 +97,7 @@ export function describeMember(
     ...(access.digest === undefined ? {} : { access: access.digest }),
     ...placeOf(options),
     ...(replication?.replicaCount === 2 ? { hasReplicationFactorThree: true } : {}),
+    ...(room.usableDiskBytes < Infinity && { spareDiskBytes: room.usableDiskBytes }),
     gaps: replication?.gaps ?? [],
     routedResizeNumber: 0,
     ...options.retained.defaults,

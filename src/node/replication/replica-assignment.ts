@@ -1,7 +1,9 @@
 import type { NodeId } from '../../../core/ids.ts'
+import type { InSyncPolicy } from '../../../core/in-sync-policy.ts'
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import { machineOf } from '../../../core/ports/membership.ts'
 import { chooseHostBeside, chooseReplicaHost, isBetterHost, type Placed } from './replica-placement.ts'
+import type { Fit } from './replica-space.ts'
 
 /** An offline replica host is replaced after this long: sooner if it is failed over, and at once if acknowledgements depend on it. */
 export const HOST_OFFLINE_MS = 60_000
@@ -27,8 +29,10 @@ interface HostChoice {
   readonly turn: number
   /** The host of the node's other replica, if it has two. */
   readonly otherHost: Placed | undefined
-  /** True if acknowledgements wait for this replica. */
-  readonly isNeeded: boolean
+  /** True if the node's other replica is in sync. */
+  readonly isOtherInSync: boolean
+  readonly inSyncPolicy: InSyncPolicy
+  readonly fitOn: (host: Placed) => Fit
 }
 
 /** The host of one of a node's replicas, and the rules for when the replica moves. */
@@ -44,6 +48,8 @@ export class ReplicaAssignment {
   readonly #overflows = new Map<string, { readonly atMs: number; readonly retryAtMs: number }>()
   /** By machine: when the replica last stalled on it, for example because of a full disk or a broken link. */
   readonly #stalledAtMs = new Map<string, number>()
+  /** True once the replica has stalled on every machine that could host it. */
+  hasStalledEverywhere = false
   /** Consecutive checks without progress. Counting checks instead of time ignores pauses of this node. */
   #stalledChecks = 0
   /** The highest row count that a resync with the current host has reached. */
@@ -65,6 +71,11 @@ export class ReplicaAssignment {
 
   /** Call when a periodic check finds the replica in sync or its host offline. */
   resetLag(): void {
+    this.hasStalledEverywhere = false
+    this.#resetProgress()
+  }
+
+  #resetProgress(): void {
     this.#stalledChecks = this.#rows = 0
   }
 
@@ -78,7 +89,7 @@ export class ReplicaAssignment {
     this.#mustMove = this.#stalledChecks >= this.#stalledChecksMax
     if (!this.#mustMove) return false
     this.#stalledAtMs.set(machineOf(host), this.#clock.now())
-    this.resetLag()
+    this.#resetProgress()
     return true
   }
 
@@ -92,7 +103,9 @@ export class ReplicaAssignment {
     })
   }
 
-  choose({ self, candidates, turn, otherHost, isNeeded }: HostChoice): void {
+  choose({ self, candidates, turn, otherHost, isOtherInSync, inSyncPolicy, fitOn }: HostChoice): void {
+    const isAwaited = inSyncPolicy !== 'never' && !isOtherInSync
+    const isIndispensable = isAwaited && inSyncPolicy === 'always'
     const takenMachine = otherHost && machineOf(otherHost)
     const isHost = ({ nodeId }: Placed): boolean => nodeId === this.host?.nodeId
     // Workers share a disk, but report its state at different times.
@@ -104,17 +117,21 @@ export class ReplicaAssignment {
       if (nowMs < retryAtMs && machine !== (this.host && machineOf(this.host))) depletedMachines.add(machine)
     const fullMachines = new Set(candidates.filter(({ health }) => health !== undefined).map(machineOf))
     // New data or a resync would fill a depleted disk completely, which stops its node. A full node sends neither to its current host.
+    const isDepleted = (member: Placed): boolean =>
+      depletedMachines.has(machineOf(member)) && (self.health === undefined || !isHost(member))
+    const fits = (member: Placed): boolean =>
+      isOtherInSync ? fitOn(member) === 'ample' : fitOn(member) !== 'too-large'
     const wouldOverflow = (member: Placed): boolean =>
-      depletedMachines.has(machineOf(member)) && !isNeeded && (self.health === undefined || !isHost(member))
+      !isIndispensable && (isDepleted(member) || !fits(member))
     const usable = this.#withoutStalled(
       candidates.filter(member => machineOf(member) !== takenMachine && !wouldOverflow(member)),
     )
     const overflowing = candidates.find(member => isHost(member) && wouldOverflow(member))
     if (overflowing !== undefined) this.#leaveDepleted(machineOf(overflowing), nowMs)
     // A replica would use up the reserve of a host that is low on space, and might not be promotable there.
-    const withSpace = usable.filter(member =>
-      isHost(member) ? member.health === undefined : !fullMachines.has(machineOf(member)),
-    )
+    const withSpace = usable
+      .filter(member => (isHost(member) ? member.health === undefined : !fullMachines.has(machineOf(member))))
+      .filter(member => fitOn(member) === 'ample')
     const preferred = withSpace.length > 0 ? withSpace : usable
     const next =
       otherHost === undefined
@@ -123,7 +140,7 @@ export class ReplicaAssignment {
     const present = usable.find(isHost)
     if (present !== undefined) this.#hostSeenMs = nowMs
     if (next === undefined || next === present) this.#hostPreferredMs = nowMs
-    const isWaitedFor = !isNeeded && nowMs - this.#hostSeenMs < HOST_OFFLINE_MS
+    const isWaitedFor = (!isAwaited || next === undefined) && nowMs - this.#hostSeenMs < HOST_OFFLINE_MS
     const mayStay = !this.#mustMove && (present !== undefined || isWaitedFor)
     const isUrgent =
       next !== undefined &&
@@ -136,7 +153,7 @@ export class ReplicaAssignment {
     if (this.host !== undefined && mayStay && !isDue) return
     this.host = next
     this.#mustMove = false
-    this.resetLag()
+    this.#resetProgress()
     this.#hostSeenMs = this.#hostPreferredMs = nowMs
   }
 
@@ -146,6 +163,7 @@ export class ReplicaAssignment {
     for (const [machine, atMs] of this.#stalledAtMs) if (atMs <= sinceMs) this.#stalledAtMs.delete(machine)
     const others = members.filter(member => !this.#stalledAtMs.has(machineOf(member)))
     if (others.length > 0) return others
+    if (members.length > 0) this.hasStalledEverywhere = true
     this.#stalledAtMs.clear()
     return members
   }

@@ -2,15 +2,19 @@ import type { Coordinator } from '../../../coordination/coordinator.ts'
 import { pause } from '../../../core/backoff.ts'
 import type { Incarnation, NodeId } from '../../../core/ids.ts'
 import type { InSyncRecord } from '../../../core/ports/replication/in-sync-record.ts'
+import type { Capacity } from '../../../core/ports/capacity.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 import { machineOf, workerNumberOf, type Member, type MemberReplica } from '../../../core/ports/membership.ts'
 import type { PromotedReplicas, StoreReplication } from '../../../core/ports/replication/store-replication.ts'
 import { HOST_OFFLINE_MS, ReplicaAssignment } from './replica-assignment.ts'
 import type { Placed } from './replica-placement.ts'
+import { ReplicaRequirement } from './replica-requirement.ts'
+import { ReplicaSpace, type Fit } from './replica-space.ts'
 import { nextReplicaStatus } from './replica-status.ts'
 import type { BrokerPorts } from '../broker-ports.ts'
 
 interface ReplicaManagerPorts extends Pick<BrokerPorts, 'clock' | 'logger'> {
+  readonly room: Pick<Capacity, 'usableDiskBytes'>
   readonly timeline: { now(): number }
   readonly replication: StoreReplication
   /** Absent on a promoted replica, which never promotes other replicas. */
@@ -31,12 +35,14 @@ export class ReplicaManager {
   /** The id, machine and zone that determine the replica host: this member's, or its host's if it is a promoted replica. */
   readonly #self: Placed
   readonly #isPromoted: boolean
-  /** True for a promoted replica with a replication factor of 3; see `#protectLastReplica`. */
+  /** True for a promoted replica with a replication factor of 3; see `#awaitsLastReplica`. */
   readonly #protectsLastReplica: boolean
   #members: readonly Member[] = []
   /** Set by `begin`, if the node is replicated. */
   #replicaRecord: InSyncRecord | undefined
   #assignments: readonly ReplicaAssignment[] = []
+  readonly #space: ReplicaSpace
+  readonly #requirement: ReplicaRequirement
   /** True from when a replica stalls until one is in sync. */
   #hasStalled = false
   #isDiskStalled = false
@@ -55,6 +61,8 @@ export class ReplicaManager {
     this.#self = { ...self, ...promotedOn }
     this.#isPromoted = promotedOn !== undefined
     this.#protectsLastReplica = this.#isPromoted && ports.replication.replicaCount > 1
+    this.#space = new ReplicaSpace(ports)
+    this.#requirement = new ReplicaRequirement(ports, () => this.#updateRequirement())
   }
 
   /** Starts replication and failover detection. Call after registering, before links come up. Rejects with COORDINATION_UNAVAILABLE. */
@@ -110,13 +118,14 @@ export class ReplicaManager {
    */
   setDiskStalled(isStalled: boolean): void {
     this.#isDiskStalled = isStalled
-    this.#ports.replication.requireReplica(isStalled)
+    this.#updateRequirement()
     this.#ports.coordinator.replication.isPromotionPaused = isStalled
   }
 
   stop(): void {
     this.#saveCheckpoint()
     this.#checkTimer?.cancel()
+    this.#requirement.stop()
     for (const assignment of this.#assignments) assignment.stop()
     this.#ports.replication.stop()
   }
@@ -124,21 +133,24 @@ export class ReplicaManager {
   #replicate(incarnation: Incarnation, replicaRecord: InSyncRecord): void {
     const { clock, timeline, replication } = this.#ports
     const stallMs =
-      replication.isRequired || this.#protectsLastReplica ? REQUIRED_HOST_STALL_MS : HOST_OFFLINE_MS
+      replication.inSyncPolicy !== 'never' || this.#protectsLastReplica
+        ? REQUIRED_HOST_STALL_MS
+        : HOST_OFFLINE_MS
     this.#replicaRecord = replicaRecord
     this.#assignments = Array.from(
       { length: replication.replicaCount },
       (_, index) =>
         new ReplicaAssignment(clock, stallMs / CHECK_INTERVAL_MS, replicaRecord.possible[index]?.nodeId),
     )
+    this.#space.measure(replicaRecord.possible.map(({ nodeId }) => nodeId))
     this.#updateStatus()
     replicaRecord.onChanged(() => {
+      this.#updateRequirement()
       this.#updateStatus()
-      this.#protectLastReplica()
     })
     replication.begin(incarnation, replicaRecord, timeline)
+    this.#updateRequirement()
     replication.replicateTo(this.#hosts())
-    this.#protectLastReplica()
     this.#checkTimer = clock.repeat(CHECK_INTERVAL_MS, () => {
       for (const assignment of this.#assignments) this.#checkProgress(assignment)
       this.#choose()
@@ -172,12 +184,23 @@ export class ReplicaManager {
     return this.#assignments.map(({ host }) => host?.nodeId)
   }
 
+  /** In a cluster of fewer than three machines, a second replica without a host is not reported as missing. */
+  #reportedHosts(): readonly (NodeId | undefined)[] {
+    const hosts = this.#hosts()
+    const machines = new Set(
+      this.#members.filter(member => member.promotedReplica === undefined).map(machineOf),
+    )
+    const isSecondMissing = hosts.includes(undefined) && machines.size < 3
+    return isSecondMissing ? [hosts.find(host => host !== undefined)] : hosts
+  }
+
   /** A replica is reported as in sync only once the replica record names it. */
   #updateStatus(): MemberReplica {
     const { clock, replication, coordinator } = this.#ports
     const recorded = coordinator.replication.records.inSyncHostsOf(this.#nodeId)
     const inSyncHosts = replication.inSyncHosts.filter(host => recorded.includes(host))
-    const state = { hosts: this.#hosts(), inSyncHosts, isRequired: replication.isRequired }
+    const isRequired = replication.inSyncPolicy === 'always' || this.#requirement.isRequired
+    const state = { hosts: this.#reportedHosts(), inSyncHosts, isRequired }
     this.#status = nextReplicaStatus(this.#status, state, clock.wallNow())
     const { replicas = [this.#status] } = this.#status
     const isLagging = replicas.some(({ behindSinceMs }) => behindSinceMs !== undefined)
@@ -218,32 +241,69 @@ export class ReplicaManager {
     // `turn` spreads a machine's workers over different hosts. A promoted replica adds 1, to avoid the machine that holds the replica
     // of its own host.
     const turn = workerNumberOf(self) + Number(this.#isPromoted)
+    const workerCount = Math.max(
+      1,
+      this.#members.filter(member => machineOf(member) === machineOf(self)).length,
+    )
+    const fitOn = (host: Placed): Fit => this.#space.fitOn(host, workerCount)
+    this.#space.measure(replication.inSyncHosts)
     for (const assignment of this.#assignments) assignment.locateHost(candidates)
     for (const assignment of this.#assignments) {
       const otherHost = this.#assignments.find(other => other !== assignment)?.host
       const isOtherInSync = candidates.some(
         ({ nodeId }) => nodeId === otherHost?.nodeId && replication.inSyncHosts.includes(nodeId),
       )
-      const isNeeded = replication.isRequired && !isOtherInSync
-      assignment.choose({ self, candidates, turn, otherHost, isNeeded })
+      const { inSyncPolicy } = replication
+      assignment.choose({ self, candidates, turn, otherHost, isOtherInSync, inSyncPolicy, fitOn })
     }
+    this.#space.forget(host => this.#deletesReplica(host))
+    this.#updateRequirement()
     replication.replicateTo(this.#hosts())
-    this.#protectLastReplica()
+  }
+
+  /** A host that is offline keeps its replica. */
+  #deletesReplica(host: NodeId): boolean {
+    if (this.#hosts().includes(host)) return false
+    return (
+      this.#members.some(({ nodeId }) => nodeId === host) ||
+      this.#ports.coordinator.knownNodes.retired.has(host)
+    )
+  }
+
+  #updateRequirement(): void {
+    const { replication } = this.#ports
+    if (replication.inSyncPolicy === 'if-possible') {
+      const isListed = this.#replicaRecord?.hasInSyncReplica === true
+      // The members are not known until the links are about to come up.
+      const hasHost =
+        this.#members.length === 0 ? isListed : this.#assignments.some(one => this.#hasUsableHost(one))
+      this.#requirement.update({ hasHost, isListed })
+    }
+    replication.requireReplica(
+      this.#isDiskStalled || this.#requirement.isRequired || this.#awaitsLastReplica(),
+    )
+  }
+
+  #hasUsableHost({ host, hasStalledEverywhere }: ReplicaAssignment): boolean {
+    const member = this.#members.find(({ nodeId }) => nodeId === host?.nodeId)
+    if (member === undefined || member.promotedReplica !== undefined || member.isDiskStalled === true)
+      return false
+    return !hasStalledEverywhere || this.#ports.replication.inSyncHosts.includes(member.nodeId)
   }
 
   /**
-   * Makes a promoted replica wait for its last in-sync replica, which lags while the links come up and is the only protection against a
+   * A promoted replica waits for its last in-sync replica, which lags while the links come up and is the only protection against a
    * second failure. It does not wait for a host that is down or has stalled, so that the failover can end on a single machine.
    */
-  #protectLastReplica(): void {
-    if (!this.#protectsLastReplica) return
+  #awaitsLastReplica(): boolean {
+    if (!this.#protectsLastReplica) return false
     const { replication, coordinator } = this.#ports
     if (replication.inSyncHosts.length > 0) this.#hasStalled = false
     const listed = this.#replicaRecord?.possible.map(({ nodeId }) => nodeId) ?? []
     const isHostUp = coordinator.members.some(
       ({ nodeId, promotedReplica }) => promotedReplica === undefined && listed.includes(nodeId),
     )
-    replication.requireReplica(isHostUp && !this.#hasStalled)
+    return isHostUp && !this.#hasStalled
   }
 }
 

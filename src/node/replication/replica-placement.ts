@@ -6,7 +6,14 @@ import { machineOf, workerNumberOf, type Member } from '../../../core/ports/memb
 
 export type Placed = Pick<
   Member,
-  'nodeId' | 'machine' | 'zone' | 'isDedicated' | 'health' | 'isDiskDepleted' | 'isDiskStalled'
+  | 'nodeId'
+  | 'machine'
+  | 'zone'
+  | 'isDedicated'
+  | 'health'
+  | 'isDiskDepleted'
+  | 'isDiskStalled'
+  | 'spareDiskBytes'
 >
 
 /** Picks the replica host from `candidates`, the members on other machines. Each `turn` usually selects a different machine. */

@@ -1,4 +1,5 @@
 import type { NodeConfig } from '../../config/schema.ts'
+import { inSyncPolicyOf } from '../../../core/in-sync-policy.ts'
 import { limits } from '../../../core/limits.ts'
 import type { Random } from '../../../core/ports/random.ts'
 import type { LocalStoreReplication } from '../../storage/replication/local-store-replication.ts'
@@ -13,7 +14,7 @@ export async function replicationOptions(
     // A promoted replica is replicated even if its host is not.
     replicaCount: Math.max(1, sessions.replicationFactor - 1),
     lagMs: sessions.replicaLagMsMax,
-    isRequired: sessions.inSyncReplicasMin > 1,
+    inSyncPolicy: inSyncPolicyOf(sessions.replicationFactor, sessions.inSyncReplicasMin),
     machineRun: await machineRun(storage.sync),
     changesBytesMax: limits.replicaChangesBytesMax,
     backlogBytesMax: limits.replicaBacklogBytesMax,

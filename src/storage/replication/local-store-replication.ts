@@ -1,4 +1,5 @@
 import type { Incarnation, NodeId } from '../../../core/ids.ts'
+import type { InSyncPolicy } from '../../../core/in-sync-policy.ts'
 import type { InSyncRecord } from '../../../core/ports/replication/in-sync-record.ts'
 import type { PeerAddress, PeerTransport } from '../../../core/ports/peer-transport.ts'
 import type { Store } from '../../../core/ports/storage/store.ts'
@@ -23,13 +24,18 @@ type LocalStoreReplicationContext = ReplicaHostContext &
     readonly archive?: ReplicaArchive
   }
 
+interface OwnReplicaOptions extends Omit<ReplicaSetOptions, 'incarnation' | 'isRequired'> {
+  /** Default: `never`. */
+  readonly inSyncPolicy?: InSyncPolicy
+}
+
 /** Dispatches replication frames to `ReplicaHost` (other nodes' replicas) or `ReplicaSet` (this node's replicas). */
 export class LocalStoreReplication implements StoreReplication {
   readonly isReplicated: boolean
-  readonly isRequired: boolean
+  readonly inSyncPolicy: InSyncPolicy
   readonly replicaCount: number
   readonly #context: LocalStoreReplicationContext
-  readonly #options: Omit<ReplicaSetOptions, 'incarnation'>
+  readonly #options: OwnReplicaOptions
   readonly #host: ReplicaHost
   readonly #fetcher: RowFetcher
   readonly #newer: NewerReplicas | undefined
@@ -39,13 +45,10 @@ export class LocalStoreReplication implements StoreReplication {
   #loss: (StorePosition & { readonly reachable: ReadonlySet<NodeId> }) | undefined
   #own: ReplicaSet | undefined
 
-  constructor(
-    context: LocalStoreReplicationContext,
-    options: Omit<ReplicaSetOptions, 'incarnation'> & ReplicaOptions,
-  ) {
+  constructor(context: LocalStoreReplicationContext, options: OwnReplicaOptions & ReplicaOptions) {
     const { transport, archive } = context
     this.isReplicated = context.store !== undefined
-    this.isRequired = options.isRequired === true
+    this.inSyncPolicy = options.inSyncPolicy ?? 'never'
     this.replicaCount = options.replicaCount
     this.#context = context
     this.#options = options
@@ -97,6 +100,10 @@ export class LocalStoreReplication implements StoreReplication {
     return this.#newer?.pending(nodeId) !== undefined
   }
 
+  storeBytes(): number {
+    return this.#context.store?.sizeBytes() ?? 0
+  }
+
   rowsCompared(host: NodeId): number {
     return this.#own?.feedOf(host)?.rowsCompared ?? 0
   }
@@ -111,7 +118,7 @@ export class LocalStoreReplication implements StoreReplication {
     store.position?.begin(incarnation)
     const own = new ReplicaSet(
       { ...this.#context, store, replicaRecord, timeline },
-      { ...this.#options, incarnation },
+      { ...this.#options, incarnation, isRequired: this.inSyncPolicy === 'always' },
     )
     this.#own = own
     this.#context.integrity.replicas = {
@@ -131,7 +138,7 @@ export class LocalStoreReplication implements StoreReplication {
   }
 
   requireReplica(isRequired: boolean): void {
-    this.#own?.setRequired(isRequired || this.isRequired)
+    this.#own?.setRequired(isRequired || this.inSyncPolicy === 'always')
   }
 
   probeReplicas(): boolean {

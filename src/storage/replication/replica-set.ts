@@ -164,7 +164,9 @@ export class ReplicaSet implements ReplicationTarget {
   }
 
   setRequired(isRequired: boolean): void {
+    const isLifted = this.#isRequired && !isRequired
     this.#isRequired = isRequired
+    if (isLifted) this.#context.store.settle()
   }
 
   /** See `StoreReplication.probeReplicas`. */
@@ -369,9 +371,7 @@ export class ReplicaSet implements ReplicationTarget {
     if (confirmed >= number) return
     if (confirmed >= this.#overdue)
       this.#context.logger.warn(
-        this.#options.isRequired === true
-          ? 'replica is lagging; acknowledgements are blocked until it catches up, as required by sessions.inSyncReplicasMin'
-          : 'the last in-sync replica is lagging; the failover waits for it to catch up',
+        'no replica is in sync; acknowledgements are blocked until one catches up (sessions.inSyncReplicasMin)',
         { event: 'replica.blocking', at: this.#slots.find(({ host }) => host !== undefined)?.host },
       )
     this.#overdue = number

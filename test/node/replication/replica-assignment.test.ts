@@ -22,7 +22,9 @@ describe('A replica whose only possible host has two workers and is low on space
       candidates,
       turn: 0,
       otherHost: undefined,
-      isNeeded,
+      isOtherInSync: false,
+      inSyncPolicy: isNeeded ? 'always' : 'never',
+      fitOn: () => 'ample',
     })
     return assignment.host?.nodeId
   }

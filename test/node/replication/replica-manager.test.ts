@@ -15,7 +15,7 @@ class FakeReplication implements StoreReplication {
   readonly isDamaged = (): Promise<boolean> => Promise.resolve(false)
   readonly gaps = []
   readonly isReplicated = true
-  readonly isRequired = false
+  readonly inSyncPolicy = 'never'
   readonly replicaCount = 1
   inSyncHosts: NodeId[] = []
   rows = 0
@@ -36,6 +36,7 @@ class FakeReplication implements StoreReplication {
     this.replicaRecord?.want(inSync ? [{ nodeId, name: `copy at ${nodeId}` }] : [])
   }
 
+  storeBytes = (): number => 0
   rowsCompared = (): number => this.rows
   requireReplica = (): void => undefined
   probeReplicas = (): boolean => false
@@ -67,6 +68,7 @@ describe('The replica of a node', () => {
     const ports = {
       clock,
       logger,
+      room: { usableDiskBytes: Infinity },
       timeline: clock,
       replication,
       promotedReplicas: undefined,
@@ -150,6 +152,7 @@ describe('The replica of a node', () => {
     const ports = {
       clock,
       logger,
+      room: { usableDiskBytes: Infinity },
       timeline: clock,
       replication,
       promotedReplicas: undefined,
@@ -171,6 +174,7 @@ describe('The replica of a node', () => {
     const ports = {
       clock,
       logger,
+      room: { usableDiskBytes: Infinity },
       timeline: clock,
       replication,
       promotedReplicas: undefined,

@@ -147,7 +147,7 @@ async function openBroker(
   const replication = new LocalStoreReplication(
     { clock, logger, shedding, integrity, store: replicated, transport, places: noReplicaStores },
     // Requiring a replica would stop the failover when the host is the only machine left.
-    { ...settings, isRequired: false },
+    { ...settings, inSyncPolicy: 'never' },
   )
   const { workers, configuredId, declared: _declared, ...options } = hostOptions
   const rules = ports.accessRules()

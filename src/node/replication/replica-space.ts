@@ -1,0 +1,51 @@
+/** Estimates whether the rows that a replica lacks fit on its host, so that a resync fills no disk (PROTOCOL 16.17). */
+import type { NodeId } from '../../../core/ids.ts'
+import type { Capacity } from '../../../core/ports/capacity.ts'
+import type { Member } from '../../../core/ports/membership.ts'
+import type { StoreReplication } from '../../../core/ports/replication/store-replication.ts'
+
+/** `ample`: the host has space even if other replicas grow by as much at the same time, or a failover follows. */
+export type Fit = 'ample' | 'tight' | 'too-large'
+
+/** A machine hosts the replicas of about two machines, which can resync at once. */
+const AMPLE_FACTOR = 2
+
+interface ReplicaSpacePorts {
+  readonly replication: Pick<StoreReplication, 'storeBytes' | 'rowsCompared'>
+  readonly room: Pick<Capacity, 'usableDiskBytes'>
+}
+
+export class ReplicaSpace {
+  readonly #ports: ReplicaSpacePorts
+  /** By host: the size of the store when its replica was last in sync. */
+  readonly #replicaBytes = new Map<NodeId, number>()
+  #storeBytes = 0
+
+  constructor(ports: ReplicaSpacePorts) {
+    this.#ports = ports
+  }
+
+  /** Call before `fitOn`, with the hosts whose replicas have everything that the store holds now. */
+  measure(inSyncHosts: readonly NodeId[]): void {
+    const { room, replication } = this.#ports
+    this.#storeBytes = room.usableDiskBytes === Infinity ? 0 : replication.storeBytes()
+    for (const host of inSyncHosts) this.#replicaBytes.set(host, this.#storeBytes)
+  }
+
+  /** Forgets the replicas that their hosts will delete. */
+  forget(isDeleted: (host: NodeId) => boolean): void {
+    for (const host of this.#replicaBytes.keys()) if (isDeleted(host)) this.#replicaBytes.delete(host)
+  }
+
+  /** `workerCount` is the number of members on this machine, whose replicas can all go to the same host. */
+  fitOn({ nodeId, spareDiskBytes }: Pick<Member, 'nodeId' | 'spareDiskBytes'>, workerCount: number): Fit {
+    const { room, replication } = this.#ports
+    // A running resync has already used a part of the space that it was started with.
+    if (replication.rowsCompared(nodeId) > 0) return 'ample'
+    const missingBytes = this.#storeBytes - (this.#replicaBytes.get(nodeId) ?? 0)
+    // A member of release 0.7.0 announces no figure, and probably has a disk like this one.
+    const spareBytes = spareDiskBytes ?? room.usableDiskBytes
+    if (spareBytes >= AMPLE_FACTOR * workerCount * missingBytes) return 'ample'
+    return spareBytes >= missingBytes ? 'tight' : 'too-large'
+  }
+}
