@@ -41,7 +41,7 @@ export const productionScenario: Scenario = {
     const { directory, load, timing } = context
     const certificate = createCertificate(directory)
     const auth = await writeAccess(directory, users, iterations, ['pattern readwrite bench/%u/#'])
-    const configuration = { auth, sessions: { replicationFactor: 2, drainTimeoutMs: 0 } }
+    const configuration = { auth, sessions: { drainTimeoutMs: 0 } }
     const all = await startCluster(context, ['broker', 'broker', 'load'], configuration, { certificate })
     for (const { adminUrl } of all) await untilInSync(adminUrl)
     const nodes = all.map(({ tlsPort = 0, pid }) => ({ port: tlsPort, pid }))

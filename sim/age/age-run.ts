@@ -52,7 +52,7 @@ export function runAge(
     seed: options.seed,
     nodes: MACHINES,
     workers: options.workers,
-    replicationFactor: 2,
+    replicationFactor: 3,
     deletesReplicas: true,
     retained: tombstoneSettings(options.seed),
     latency: { baseMs: 1, jitterMs: 0.5, tailShare: 0.001, tailMs: 20, bytesPerMs: 100_000 },

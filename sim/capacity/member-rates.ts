@@ -17,7 +17,9 @@ export interface MemberRates {
   readonly role: 'first' | 'relay' | 'other'
   /** Workers that share one retained index. */
   readonly workersPerIndex: number
-  /** Writes to the replica that this member hosts, relative to its own writes. */
+  /** Replicas of this member's store. */
+  readonly replicas: number
+  /** Writes to the replicas that this member hosts, relative to its own writes. */
   readonly hostedShare: number
   /** Shares of the clients, by the engine that terminates their TLS. */
   readonly tls: { readonly native: number; readonly node: number }

@@ -3,6 +3,7 @@ import { workersPerIndex, type CapacityPlan } from './capacity-plan.ts'
 import type { CoordinationLoad } from './coordination-load.ts'
 import { interestChanges } from './gossip-load.ts'
 import type { NodeTraffic } from './node-load.ts'
+import { replicasAmong } from './replication-load.ts'
 import { terminatedTlsShare } from './tls-load.ts'
 import { retainedUpdatesOf, type MemberRates } from './member-rates.ts'
 
@@ -56,6 +57,7 @@ export function memberRates(
   const retainedReads = hasRetained ? resubscribes * devices.retainedReadsPerConnect : 0
   const siblingForwards =
     traffic.publishes * (workload.crossNodeShare - asked.crossNodeShare) * workload.nodesPerForward
+  const replicas = replicasAmong(members / workers)
   const tlsShare = terminatedTlsShare(workload)
   const rates: MemberRates = {
     workload,
@@ -63,7 +65,8 @@ export function memberRates(
     siblings: workers - 1,
     role: 'first',
     workersPerIndex: workersPerIndex(plan),
-    hostedShare: members === workers ? 0 : 1,
+    replicas,
+    hostedShare: replicas,
     tls: { native: tlsShare * devices.nativeTlsShare, node: tlsShare * (1 - devices.nativeTlsShare) },
     clients,
     publishes: traffic.publishes,
@@ -90,12 +93,14 @@ export function memberRates(
 /** Places the member among a few single-process nodes, which divide the other end of all its messages among them. */
 function withBenchPeers(rates: MemberRates, peers: number): MemberRates {
   const forwards = { remoteForwards: rates.publishes, siblingForwards: 0 }
+  const replicas = replicasAmong(peers + 1)
   return {
     ...rates,
     ...forwards,
     remotePeers: peers,
     siblings: 0,
     workersPerIndex: 1,
-    hostedShare: 1 / peers,
+    replicas,
+    hostedShare: replicas / peers,
   }
 }

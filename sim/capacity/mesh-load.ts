@@ -80,10 +80,10 @@ function forwardLoad(rates: MemberRates): LinkLoad {
   ])
 }
 
-/** The owner sends a group for each commit, and the replica host confirms it. */
+/** The owner sends a group for each commit, to each replica host, which confirms it. */
 function replicaLoad(rates: MemberRates): LinkLoad {
   const { commits, bytes } = replicationLoad(rates)
-  const ends = rates.remotePeers === 0 ? 0 : 1 + rates.hostedShare
+  const ends = rates.replicas + rates.hostedShare
   return { frames: ends * commits, remoteWrites: ends * commits, siblingWrites: 0, bytes: (ends * bytes) / 2 }
 }
 

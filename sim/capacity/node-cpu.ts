@@ -77,7 +77,7 @@ export function operationsOf(rates: MemberRates): Readonly<Record<CpuUse, Operat
   // A dedicated worker commits the retained messages that are forwarded to it. That is assumed to cost as much as an even share of clients.
   const { commits } = replicationLoad(rates.role === 'first' ? (rates.even ?? rates) : rates)
   const { reads, lookups } = retainedTraffic(rates)
-  // The costs of storage are those of an owner and its replica host together.
+  // The costs of storage are those of an owner and one replica host together.
   const storageShare = (1 + rates.hostedShare) / 2
   return {
     publishes: { 'node.cpuUsPerPublishAlone': rates.publishes },

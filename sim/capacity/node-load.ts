@@ -16,6 +16,7 @@ import {
   type Workload,
 } from './capacity-plan.ts'
 import { durableBytes, durableDisk, durableMemory } from './durable-load.ts'
+import { replicasAmong } from './replication-load.ts'
 import { bytesPerRetained, RETAINED_HOLDERS } from './retained-load.ts'
 import { terminatedTlsShare } from './tls-load.ts'
 
@@ -168,8 +169,8 @@ export function nodeDisk(
   }
   return {
     ...own,
-    /** Each node also hosts a replica of another node's data. */
-    copies: workload.nodes === workload.workers ? 0 : sumOf(own),
+    /** Each node hosts as many replicas as it has. */
+    copies: replicasAmong(workload.nodes / workload.workers) * sumOf(own),
     retained: (workload.clients * workload.retainedPerClient * bytesPerRetained(workload, sharers)) / sharers,
   }
 }

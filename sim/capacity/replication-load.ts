@@ -1,4 +1,4 @@
-/** Calculates the writes of a member to its store, which its replica host repeats. */
+/** Calculates the writes of a member to its store, which its replica hosts repeat. */
 import { LAZY_WRITE_MS, lingerMsAt } from '../../src/storage/lingering-store.ts'
 import { lingeringBatches } from './batching.ts'
 import { durablePerSecondHere } from './durable-load.ts'
@@ -24,8 +24,13 @@ interface ReplicationLoad {
   /** Deliveries that are stored until their PUBACK. */
   readonly messages: number
   readonly commits: number
-  /** To and from the replica host. */
+  /** To and from one replica host. */
   readonly bytes: number
+}
+
+/** Returns the number of replicas of each member at the default `sessions.replicationFactor` of 3. */
+export function replicasAmong(machines: number): number {
+  return Math.min(2, machines - 1)
 }
 
 export function replicationLoad(rates: MemberRates): ReplicationLoad {

@@ -6,9 +6,11 @@ import { WILL_PAYLOAD } from './filter-names.ts'
 import { turnMsOf, type MemberRates } from './member-rates.ts'
 import { wireBytes } from './wire-sizes.ts'
 
-/** Default of `retained.inlineBytesMax`. Larger payloads are stored on only two nodes. */
+/** Default of `retained.inlineBytesMax`. Larger payloads are stored on only `RETAINED_HOLDERS` nodes. */
 export const RETAINED_INLINE_BYTES_MAX = 1024
-export const RETAINED_HOLDERS = 2
+export const RETAINED_HOLDERS = 3
+/** The other machines that store a small message before its acknowledgement. */
+const BACKUPS = RETAINED_HOLDERS - 1
 /** The topics with which `retained.cpuUsPerStored` is measured. */
 export const CALIBRATED_TOPICS = 100_000
 /** Approximate overhead per retained message on disk: topic, timestamp and publisher. */
@@ -43,7 +45,7 @@ export function retainedTraffic(own: MemberRates): RetainedTraffic {
   // Every worker sends, but a worker with an index receives for all who share it.
   const weight = (clientShare + (hasIndex ? sharers : 0)) / 2
   const isLarge = (bytes: number): boolean => bytes > RETAINED_INLINE_BYTES_MAX
-  const receiversOf = (bytes: number): number => Math.min(otherIndexes, isLarge(bytes) ? RETAINED_HOLDERS : 1)
+  const receiversOf = (bytes: number): number => Math.min(otherIndexes, isLarge(bytes) ? RETAINED_HOLDERS : BACKUPS)
   const meanOverUpdates = (valueOf: (payloadBytes: number) => number): number =>
     rates.retainedStatusShare * valueOf(WILL_PAYLOAD.length) +
     (1 - rates.retainedStatusShare) * meanOverSizes(workload, valueOf)
@@ -51,7 +53,7 @@ export function retainedTraffic(own: MemberRates): RetainedTraffic {
     bytes => receiversOf(bytes) * (wireBytes.retainedForward + bytes + wireBytes.position),
   )
   const entryBytes = wireBytes.retainedEntry + meanOverUpdates(bytes => (isLarge(bytes) ? 0 : bytes))
-  const streams = Math.max(0, otherIndexes - 1)
+  const streams = Math.max(0, otherIndexes - BACKUPS)
   const batches =
     streams *
     Math.min(

@@ -10,7 +10,7 @@ const defaults: ChaosPlan = {
   seeds: SEEDS,
   nodes: 3,
   minutes: 1,
-  replicationFactor: 2,
+  replicationFactor: 3,
   isRoaming: true,
   hasPowerCuts: true,
   isShrinking: false,
@@ -28,8 +28,10 @@ const plans: Record<string, Partial<ChaosPlan>> = {
   'operator actions': operated,
   'durable queues': { hasQueues: true },
   'operator actions and durable queues': { ...operated, hasQueues: true },
-  'acknowledgements that require a replica': { ...operated, inSyncReplicasMin: 2 },
-  'a replication factor of 3': {
+  'a replication factor of 2': { ...operated, replicationFactor: 2 },
+  'a sole replica that acknowledgements require': { ...operated, replicationFactor: 2, inSyncReplicasMin: 2 },
+  'two machines': { ...operated, nodes: 2 },
+  'five machines, of which acknowledgements require two': {
     ...operated,
     hasQueues: true,
     nodes: 5,
@@ -48,7 +50,7 @@ const plans: Record<string, Partial<ChaosPlan>> = {
   },
   'misconfigured machines': { isMisconfigured: true, hasDeviceStatus: true, hasPowerCuts: false },
   'mostly offline devices': { ...operated, hasDevices: true },
-  'users, queues and machine faults at a replication factor of 2': machineFaults,
+  'users, queues and machine faults at a replication factor of 2': { ...machineFaults, replicationFactor: 2 },
   'users, queues and machine faults at a replication factor of 3': {
     ...machineFaults,
     nodes: 4,
