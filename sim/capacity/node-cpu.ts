@@ -92,7 +92,7 @@ export function operationsOf(rates: MemberRates): Readonly<Record<CpuUse, Operat
       ...writes(mesh.copies),
       'copy.cpuUsPerMessageAlone': storageShare * commits,
       'copy.cpuUsPerRow': storageShare * (messages + rates.subscribes * workload.persistentShare),
-      'copy.cpuUsPerMessage': durablePerSecondHere(workload),
+      'copy.cpuUsPerMessage': Math.max(1, storageShare) * durablePerSecondHere(workload),
     },
     durable: {
       'queue.cpuUsPerAppended': durablePerSecondHere(workload),

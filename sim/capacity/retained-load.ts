@@ -45,7 +45,8 @@ export function retainedTraffic(own: MemberRates): RetainedTraffic {
   // Every worker sends, but a worker with an index receives for all who share it.
   const weight = (clientShare + (hasIndex ? sharers : 0)) / 2
   const isLarge = (bytes: number): boolean => bytes > RETAINED_INLINE_BYTES_MAX
-  const receiversOf = (bytes: number): number => Math.min(otherIndexes, isLarge(bytes) ? RETAINED_HOLDERS : BACKUPS)
+  const receiversOf = (bytes: number): number =>
+    Math.min(otherIndexes, isLarge(bytes) ? RETAINED_HOLDERS : BACKUPS)
   const meanOverUpdates = (valueOf: (payloadBytes: number) => number): number =>
     rates.retainedStatusShare * valueOf(WILL_PAYLOAD.length) +
     (1 - rates.retainedStatusShare) * meanOverSizes(workload, valueOf)

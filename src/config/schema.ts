@@ -351,7 +351,7 @@ export const configSchema = z.strictObject({
     inlineBytesMax: integer(0, limits.packetBytesMax)
       .default(1024)
       .describe(
-        'largest retained payload that is stored on every node; larger ones are stored on two nodes (three with sessions.replicationFactor 3), chosen by topic, and fetched when a client subscribes',
+        'largest retained payload that is stored on every node; larger ones are stored on three nodes (two with a lower sessions.replicationFactor), chosen by topic, and fetched when a client subscribes',
       ),
     sharedIndexMessagesMin: z
       .union([integer(0, 100_000_000), z.literal('off')], 'expected a number from 0 to 100000000, or off')

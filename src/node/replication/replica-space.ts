@@ -1,4 +1,4 @@
-/** Estimates whether the rows that a replica lacks fit on its host, so that a resync fills no disk (PROTOCOL 16.17). */
+/** Estimates whether the rows that a replica lacks fit on its host, so that a resync fills no disk (PROTOCOL 16.18). */
 import type { NodeId } from '../../../core/ids.ts'
 import type { Capacity } from '../../../core/ports/capacity.ts'
 import type { Member } from '../../../core/ports/membership.ts'

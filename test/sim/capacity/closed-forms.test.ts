@@ -57,12 +57,12 @@ describe('capacity arithmetic', () => {
     // 10,000 messages of 1,000 B per second per node.
     const [none, half] = [usual({}), usual({ 'acknowledged-share': '0.5' })]
     assert(none.processor.copies < 1e-5)
-    // Each commit takes its first message, and the 60 that arrive in the next 12 ms.
-    near(half.processor.copies, (5000 / 61) * (30e-6 + 61 * 10e-6))
+    // Each commit takes its first message, and the 60 that arrive in the next 12 ms. The costs are for two disks, and a write goes to three.
+    near(half.processor.copies, 1.5 * (5000 / 61) * (30e-6 + 61 * 10e-6))
     const bytesEach = (half.traffic.bytesOut - none.traffic.bytesOut) / 5000
-    assert(bytesEach > 1100 && bytesEach < 1200, String(bytesEach))
+    assert(bytesEach > 2200 && bytesEach < 2400, String(bytesEach))
     assert.equal(usual({ 'acknowledged-share': '1', 'persistent-share': '0' }).processor.copies, 0)
-    near(usual({ 'durable-per-second': '50000' }).processor.copies, 0.5)
+    near(usual({ 'durable-per-second': '50000' }).processor.copies, 0.75)
   })
 
   it('calculates 11 GB of etcd history per hour for 20,000 rewrites per second of 150 B session records', () => {
@@ -158,12 +158,12 @@ describe('capacity arithmetic', () => {
     near(sessions ?? 0, 2.5e9)
   })
 
-  it("sizes a node's disk at 650 B of payload per retained message when large payloads are on two of 20 nodes", () => {
+  it("sizes a node's disk at 800 B of payload per retained message when large payloads are on three of 20 nodes", () => {
     const constants = constantsWith({})
     const retained = (flags: Readonly<Record<string, string>>): number =>
       nodeDisk(plan(flags).workload, constants)['retained'] ?? 0
     const others = 10e6 * 120
-    near(retained({}), 6.5e9 + others)
+    near(retained({}), 8e9 + others)
     near(retained({ nodes: '2', 'nodes-per-forward': '1' }), 33.5e9 + others)
     near(retained({ 'retained-large-bytes': '1024' }), 6.57e9 + others)
   })

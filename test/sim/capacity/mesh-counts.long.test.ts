@@ -15,7 +15,7 @@ import { withEtcd } from '../../../sim/calibrate/store-readings.ts'
 import { deviceTopic } from '../../../sim/capacity/filter-names.ts'
 import type { MemberRates } from '../../../sim/capacity/member-rates.ts'
 import { meshLoad, total } from '../../../sim/capacity/mesh-load.ts'
-import { payloadBytesOf } from '../../../sim/capacity/replication-load.ts'
+import { payloadBytesOf, replicasAmong } from '../../../sim/capacity/replication-load.ts'
 import { BATCH_INTERVAL_MS } from '../../../routing/retained/batch-sender.ts'
 import { encodeRetainedFrame } from '../../../routing/wire/retained-frame-codec.ts'
 import { LAZY_WRITE_MS } from '../../../src/storage/lingering-store.ts'
@@ -44,9 +44,9 @@ function modelled(rates: MemberRates, perSecond = RARE): Counts {
   return { frames: frames / perSecond, writes: remoteWrites / perSecond, bytes: bytes / perSecond }
 }
 
-/** What a node causes each second, whatever the load: a heartbeat to its replica host, and a clock probe with its reply. */
+/** What a node causes each second, whatever the load: a heartbeat to each replica host, and a clock probe with its reply. */
 const periodicFrames = [
-  encodeControl({ type: 'beat', lineMs: 0 }),
+  ...Array.from({ length: replicasAmong(NODES) }, () => encodeControl({ type: 'beat', lineMs: 0 })),
   encodeRetainedFrame({ type: 'clockProbe', sentAtMs: 0 }),
   encodeRetainedFrame({ type: 'clockReply', sentAtMs: 0, systemMs: 0, confirmed: { wallMs: 0, ageMs: 0 } }),
 ]
