@@ -104,7 +104,7 @@ describe('the options of a simulated run', () => {
   it('take the replication flags', () => {
     const run = runOf({ ...given, 'replication-factor': '3', 'in-sync-replicas-min': '2' })
     assert.deepEqual([run.replicationFactor, run.inSyncReplicasMin], [3, 2])
-    assert.deepEqual([runOf(given).replicationFactor, runOf(given).inSyncReplicasMin], [2, 1])
+    assert.deepEqual([runOf(given).replicationFactor, runOf(given).inSyncReplicasMin], [3, undefined])
   })
 
   it('set the duration with --hours or --minutes, by default to one minute', () => {

@@ -1,6 +1,7 @@
 /** The workloads of the CPU calibration, and their description for the capacity model. */
 import { capacityPlan } from '../../capacity/capacity-plan.ts'
 import type { MemberRates } from '../../capacity/member-rates.ts'
+import { replicasAmong } from '../../capacity/replication-load.ts'
 import { CALIBRATED_TOPICS } from '../../capacity/retained-load.ts'
 
 /** Nodes beside the measured one. */
@@ -134,13 +135,15 @@ export function memberRatesOf(mix: Mix, hostedReplicas: number): MemberRates {
   const { pings = 0, unmatched = 0, local = 0, forwarded = 0 } = mix.rates
   const { reconnects = 0, moves = 0, statuses = 0, updates = 0 } = mix.rates
   const siblings = mix.isOnWorkers ? WORKERS - 1 : 0
+  const remotePeers = mix.isOnWorkers ? 0 : (mix.peers ?? PEERS)
   const shares = { acknowledgedShare: mix.qos ?? 1, persistentShare: mix.isClean ? 0 : 1 }
   return {
     workload: { ...defaults, ...shares, clients: CALIBRATED_TOPICS, retainedLargeShare: 0, queueingShare: 0 },
-    remotePeers: mix.isOnWorkers ? 0 : (mix.peers ?? PEERS),
+    remotePeers,
     siblings,
     role: 'first',
     workersPerIndex: 1,
+    replicas: replicasAmong(remotePeers + 1),
     hostedShare: forwarded > 0 ? hostedReplicas / PEERS : 0,
     tls: { native: Number(mix.transport === 'native'), node: Number(mix.transport === 'node') },
     // The idle cost is measured with about as many clients.
