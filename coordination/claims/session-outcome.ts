@@ -1,11 +1,6 @@
 import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../core/ids.ts'
 import type { StagedOrigin } from '../../core/ports/storage/session-journal.ts'
-import {
-  encodeOwnership,
-  type OwnershipOrigin,
-  type StoredOwnership,
-  ownershipOf,
-} from '../records/session-record.ts'
+import { encodeOwnership, type StoredOwnership, ownershipOf } from '../records/session-record.ts'
 import { isAtRevision, newNonce, readOnly, resultOf } from '../store/store-calls.ts'
 import { OPERATIONS_MAX } from './claim-batcher.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
@@ -19,9 +14,6 @@ import type { CoordinationContext } from '../coordination-context.ts'
 export type MigrationOutcome =
   | { readonly outcome: 'kept' | 'ended' | 'taken' | 'unknown'; readonly own?: StoredOwnership }
   | { readonly outcome: 'moved'; readonly to: NodeId }
-
-/** Values of `how` that `tokenOfStaged` accepts: `moved`, or `reconnect` in case this node claimed the migrated session again. */
-const RESUMED_ORIGINS: ReadonlySet<OwnershipOrigin> = new Set(['moved', 'reconnect'])
 
 type Lookup = StoredOwnership | undefined | 'unknown'
 
@@ -85,7 +77,7 @@ export class SessionOutcomes {
     const { store, keys, nodeId } = this.#context
     const outcome = await store.transact(readOnly([keys.session(clientId)]))
     const record = ownershipOf(resultOf(outcome).results[0])
-    const isOwn = record?.node === nodeId && RESUMED_ORIGINS.has(record.how) && record.from === from.nodeId
+    const isOwn = record?.node === nodeId && hasMigratedFrom(record, from.nodeId)
     return isOwn && compareTokens(record.token, from.token) > 0 ? record.token : undefined
   }
 
@@ -110,6 +102,15 @@ export class SessionOutcomes {
         resolve(ownershipOf(outcome.result.results[index]) ?? missing)
     }
   }
+}
+
+/**
+ * `reconnect` means that the owner has claimed the migrated session again. A reclaimed record names no previous owner, unless its session
+ * was taken from a dead one.
+ */
+function hasMigratedFrom({ how, from, expiry }: StoredOwnership, nodeId: NodeId): boolean {
+  if (how === 'reclaimed') return from === undefined && expiry > 0
+  return (how === 'moved' || how === 'reconnect') && from === nodeId
 }
 
 /** True if the record's claim began a new session after `token`. A replaced store may have lost a migration in between. */
