@@ -27,6 +27,8 @@ export const capabilities = {
   orphanSpace: { protocolLevel: 5 },
   /** The member does not limit a session's expiry interval by default (PROTOCOL 7.6). */
   uncappedExpiry: { protocolLevel: 5 },
+  /** The member handles PROBE, STALLED and DISCARD frames (PROTOCOL 5.11). */
+  qos0Order: { protocolLevel: 5 },
 } satisfies Record<string, Requirement>
 
 export type Capability = keyof typeof capabilities

@@ -3,7 +3,8 @@
  *
  * Deletes that cannot be made synchronously are sent in the background, one batch at a time, and retried until the store responds.
  * Each compares the revision of the record or of the will, so repeated or delayed deletes are harmless. An unsent release can be cancelled.
- * After the store was replaced, only wills are deleted until all nodes have reclaimed their sessions (PROTOCOL 14.2).
+ * After the store was replaced, only wills are deleted until all nodes have reclaimed their sessions (PROTOCOL 14.2). A record also stays
+ * while its client's QoS 0 messages are in transit, so that the next owner has to ask this node (5.11).
  */
 import { compareTokens, type ClientId, type FencingToken } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
@@ -11,6 +12,7 @@ import type {
   CoordinationOperation,
   CoordinationOperationResult,
 } from '../../core/ports/coordination-store.ts'
+import type { SessionHolder } from '../../core/ports/session-ownership.ts'
 import { Backoff, pause } from '../../core/backoff.ts'
 import { ownershipOf } from '../records/session-record.ts'
 import { entryOf, isAtRevision } from '../store/store-calls.ts'
@@ -35,6 +37,7 @@ const POSTPONED_MS = 500
 
 interface ReleasesContext extends Pick<CoordinationContext, 'store' | 'clock' | 'random' | 'keys'> {
   readonly isAwaitingOwners: () => boolean
+  readonly held: Pick<SessionHolder, 'publisherOrder'>
 }
 
 export class SessionReleases {
@@ -89,14 +92,14 @@ export class SessionReleases {
     await this.#batchDone
     const endMs = this.#context.clock.now() + CLOSE_MS
     while (this.#waiting.size > 0 && this.#context.clock.now() < endMs) {
-      if (!(await this.#sendBatch(false))) break
+      if (!(await this.#sendBatch(() => false))) break
     }
     this.#waiting.clear()
   }
 
   /** Tries to delete synchronously, which needs a store that supports it and a session without a stored will. Returns true on success. */
   #deleteAtOnce(clientId: ClientId, { modRevision, willKey }: Release): boolean {
-    if (willKey !== undefined || this.#inFlight.has(clientId)) return false
+    if (willKey !== undefined || this.#inFlight.has(clientId) || this.#isInTransit(clientId)) return false
     const key = this.#context.keys.session(clientId)
     const compare = [isAtRevision(key, modRevision)]
     const transaction = { compare, success: [{ type: 'delete', key }], failure: [] } as const
@@ -109,11 +112,12 @@ export class SessionReleases {
     await pause(this.#context.clock, DELAY_MS)
     while (this.#waiting.size > 0 && !this.#isClosed) {
       const keepsRecords = this.#keepsRecords
-      if (keepsRecords && [...this.#waiting.values()].every(({ willKey }) => willKey === undefined)) {
-        await pause(this.#context.clock, POSTPONED_MS)
+      const keepsRecord = (clientId: ClientId): boolean => keepsRecords || this.#isInTransit(clientId)
+      if (this.#waiting.entries().every(([id, { willKey }]) => willKey === undefined && keepsRecord(id))) {
+        await pause(this.#context.clock, keepsRecords ? POSTPONED_MS : DELAY_MS)
         continue
       }
-      const batch = this.#sendBatch(keepsRecords)
+      const batch = this.#sendBatch(keepsRecord)
       this.#batchDone = batch.then(() => {})
       if (await batch) this.#backoff.reset()
       else await this.#backoff.pause()
@@ -126,28 +130,33 @@ export class SessionReleases {
     return this.#context.isAwaitingOwners() && this.#waiting.size < limits.releasesWaitingMax / 2
   }
 
+  #isInTransit(clientId: ClientId): boolean {
+    return this.#context.held.publisherOrder?.isInTransit(clientId) === true
+  }
+
   /** Sends one batch of deletes. Returns false, and requeues the batch, if it is not known to have been applied. */
-  async #sendBatch(keepsRecords: boolean): Promise<boolean> {
-    const batch = this.#take(keepsRecords)
+  async #sendBatch(keepsRecord: (clientId: ClientId) => boolean): Promise<boolean> {
+    const batch = this.#take(keepsRecord)
+    const kept = new Set(batch.keys().filter(keepsRecord))
     this.#inFlight = batch
-    const success = Array.from(batch, ([id, release]) => this.#guardedDelete(id, release, keepsRecords))
+    const success = Array.from(batch, ([id, release]) => this.#guardedDelete(id, release, kept.has(id)))
     const outcome = await this.#context.store.transact({ compare: [], success, failure: [] })
     this.#inFlight = new Map()
     for (const [index, [clientId, release]] of [...batch].entries()) {
       if (outcome.outcome === 'done') this.#onAnswer(clientId, release, outcome.result.results[index])
       else this.#addAgain(clientId, release)
       // The record is still to be deleted. A retry that was queued above takes precedence.
-      if (keepsRecords && release.willRevision === undefined)
+      if (kept.has(clientId) && release.willRevision === undefined)
         this.#addAgain(clientId, { ...release, willKey: undefined })
     }
     return outcome.outcome === 'done'
   }
 
-  #take(keepsRecords: boolean): ReadonlyMap<ClientId, Release> {
+  #take(keepsRecord: (clientId: ClientId) => boolean): ReadonlyMap<ClientId, Release> {
     const batch = new Map<ClientId, Release>()
     for (const [clientId, release] of this.#waiting) {
       if (batch.size === BATCH_MAX) break
-      if (keepsRecords && release.willKey === undefined) continue
+      if (release.willKey === undefined && keepsRecord(clientId)) continue
       batch.set(clientId, release)
       this.#waiting.delete(clientId)
     }

@@ -89,7 +89,7 @@ export class TransferOwner {
   onRequest(from: PeerAddress, id: number, clientId: ClientId, token: FencingToken, isClean: boolean): void {
     const respond = (answer: Consent): void => this.#answer(from.nodeId, id, answer)
     if (!this.#mayHandOver(clientId, token, from.nodeId)) return respond('retry')
-    if (isClean) return this.#surrender(clientId, token, respond)
+    if (isClean) return this.#surrender(clientId, token, from.nodeId, respond)
     // A request under another token must not replace the migration that has yet to settle the frozen session.
     const frozen = this.#migrations.get(clientId)?.token
     if (frozen && compareTokens(frozen, token) !== 0 && this.#departures.isLeaving(clientId, frozen))
@@ -108,7 +108,7 @@ export class TransferOwner {
     }
     this.#drop(move)
     if (answer === 'busy') respond('retry')
-    else this.#surrender(clientId, token, respond)
+    else this.#surrender(clientId, token, from.nodeId, respond)
   }
 
   /** False if the session is being claimed here or migrating to a third node, or `token` is stale; `to` must then reread the record. */
@@ -123,7 +123,7 @@ export class TransferOwner {
    */
   consentClean(clientId: ClientId, token: FencingToken, to: NodeId): Promise<Consent> {
     if (!this.#mayHandOver(clientId, token, to)) return Promise.resolve('retry')
-    return new Promise(resolve => this.#surrender(clientId, token, resolve))
+    return new Promise(resolve => this.#surrender(clientId, token, to, resolve))
   }
 
   /** Called when a link goes down: uses the ownership records to settle the migrations to that node. */
@@ -142,12 +142,15 @@ export class TransferOwner {
     this.#tails.clear()
   }
 
-  /** Ends the session. Consent waits for its will, because the claimant's swap deletes the stored one. */
-  #surrender(clientId: ClientId, token: FencingToken, respond: (answer: Consent) => void): void {
+  /** Ends the session. Consent waits for its will, because the claimant's swap deletes the stored one, and for its QoS 0 messages. */
+  #surrender(clientId: ClientId, token: FencingToken, to: NodeId, respond: (answer: Consent) => void): void {
     this.#owned.release(clientId)
     this.#ports.onHandedOver()
     this.#sessions.held.surrender(clientId, true, this.#departures.isLeaving(clientId, token))
-    this.#sessions.held.whenWillSettled(clientId, () => respond('consent'))
+    const { held } = this.#sessions
+    const consent = (): void => held.whenWillSettled(clientId, () => respond('consent'))
+    if (held.publisherOrder === undefined) consent()
+    else held.publisherOrder.whenOrdered(clientId, to, consent)
   }
 
   /** Answers a session request. If the answer cannot be sent, the claimant's request fails as `unreachable`. */

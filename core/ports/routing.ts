@@ -361,8 +361,19 @@ export interface SharedTarget {
   readonly among?: Eligibility | undefined
 }
 
+/** Keeps a client's QoS 0 messages in order when it changes nodes (PROTOCOL 5.11). */
+export interface PublisherOrder {
+  /** Call when a connection that has published at QoS 0 has ended. */
+  publisherLeft(clientId: ClientId): void
+  /** True from `publisherLeft` until the other nodes have confirmed the client's QoS 0 messages, or their links are lost. */
+  isInTransit(clientId: ClientId): boolean
+  /** Calls `done`, possibly at once, when nothing that the client publishes on the node `to` can overtake those messages. */
+  whenOrdered(clientId: ClientId, to: NodeId, done: () => void): void
+}
+
 /** The part of forwarding between nodes that sessions and queues use when they migrate. */
 export interface Forwarder {
+  readonly order: PublisherOrder
   /**
    * Returns the publisher's messages in the outboxes, except those for shared subscriptions, in publish order per node, or undefined if
    * there are none. Resolves to an empty list beyond `limits.pendingForwardsMax` or `pendingForwardBytesMax`, or if an outbox cannot be

@@ -8,6 +8,7 @@ import type {
   StagedOrigin,
   WillRecord,
 } from './storage/session-journal.ts'
+import type { PublisherOrder } from './routing.ts'
 
 /** The latest CONNECT that a claim serves. It can change while the claim is in progress. */
 export interface ConnectAttempt {
@@ -153,6 +154,8 @@ export interface SessionHolder {
   willTaken(clientId: ClientId, isConfirmed: boolean): void
   /** Runs `action`, possibly at once, when the client id has no will that is due or unconfirmed (PROTOCOL 11.6). */
   whenWillSettled(clientId: ClientId, action: () => void): void
+  /** A client id is neither released nor handed over while its next messages could overtake those that it has published here. */
+  readonly publisherOrder?: Omit<PublisherOrder, 'publisherLeft'>
   /** Yields the stored sessions not claimed here since start-up or since an aborted migration, except those migrating away. */
   unclaimed(): Iterable<{ readonly clientId: ClientId; readonly token: FencingToken }>
   /** True if `unclaimed` includes the session. */

@@ -4,6 +4,24 @@ import type { ForwardQueueStatus } from './forwarder-stats.ts'
 import type { HeldForwards } from './held-forwards.ts'
 import type { PeerQueue } from './peer-queue.ts'
 
+/** The state of the PROBE exchange with a peer (qos0-order.ts). The numbers are tokens. */
+function newProbes() {
+  return {
+    /** True if the link has carried a QoS 0 forward since the last probe was due. */
+    isNeeded: false,
+    /** This node's latest probe that is due, that has been sent, that the peer has confirmed, and that was reported as stalled. */
+    wanted: 0,
+    sent: 0,
+    confirmed: 0,
+    reported: 0,
+    /** The peer's latest probe that has arrived, and that has been confirmed. */
+    received: 0,
+    answered: 0,
+    /** The peer's QoS 0 forwards are dropped until this probe of its own arrives. */
+    discardUntil: 0,
+  }
+}
+
 /**
  * A node that this node forwards to or spools for. The object outlives membership, so that sequences continue if the
  * node returns.
@@ -32,6 +50,7 @@ export class ForwardPeer {
   readonly flush = { asked: 0, flushed: 0, token: 0, end: 0, relayed: 0, wanted: 0 }
   /** True if the current link may have carried QoS 0 forwards. They are not acknowledged, so FLUSHED must follow them on the link. */
   hasSentQos0 = false
+  probes = newProbes()
   /** `queue.isFull` as of the last `updateFull`. */
   isFull = false
   /** True if the next message must wait for a journal commit. */
@@ -61,6 +80,11 @@ export class ForwardPeer {
     this.#onRoom = onRoom
   }
 
+  /** True while the peer's QoS 0 forwards may be older than messages that their publisher has sent through another node. */
+  get isOvertaken(): boolean {
+    return this.probes.received < this.probes.discardUntil
+  }
+
   /** Refreshes `isFull`. Call after every change that may have filled the queue or freed space. */
   updateFull(): void {
     const { isFull } = this.queue
@@ -74,6 +98,7 @@ export class ForwardPeer {
     if (this.incarnation !== incarnation) {
       this.incarnation = incarnation
       this.isResumed = this.isLeaving = false
+      this.probes = newProbes()
       this.#cancelFlushes()
     }
     if (this.presence === 'member') return false
@@ -103,6 +128,7 @@ export class ForwardPeer {
 
   unlinked(): void {
     this.hasSentQos0 = false
+    this.probes = newProbes()
     this.isResumed = false
     this.held?.releaseAll()
     this.#cancelFlushes()

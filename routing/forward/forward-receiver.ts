@@ -66,7 +66,7 @@ export class ForwardReceiver {
     unmatchedUnknown: 0,
     /** Wills that were not delivered, because their client's next message had overtaken them. */
     willsSuperseded: 0,
-    /** Retained QoS 0 writes that were dropped, because a newer write to the topic had overtaken them. */
+    /** QoS 0 forwards that were dropped, because a newer write or their migrated publisher's later messages had overtaken them. */
     overtaken: 0,
   }
   /** Back-pressure from local subscribers. If undefined, remote publishers are never paused. */
@@ -134,12 +134,19 @@ export class ForwardReceiver {
     for (const { deferred } of this.#senders.values()) deferred.clear()
   }
 
-  /** Handles a PUBLISH frame. Returns false if it is malformed or `sendResume` was never called for the peer. */
-  take(from: PeerAddress, frame: Uint8Array, publisher: ClientId): boolean {
+  /**
+   * Handles a PUBLISH frame. Returns false if it is malformed or `sendResume` was never called for the peer. For `isOvertaken`, see
+   * `ForwardPeer`.
+   */
+  take(from: PeerAddress, frame: Uint8Array, publisher: ClientId, isOvertaken = false): boolean {
     const nowMs = expires(frame) ? this.#components.timeline.now() : 0
     const decoded = decodePublish(frame, nowMs, publisher)
     const sender = this.#senders.get(from.nodeId)
     if (decoded === undefined || sender === undefined) return false
+    if (isOvertaken && isOrderedByLink(decoded)) {
+      this.stats.overtaken++
+      return true
+    }
     if (decoded.sequence > 0 && this.#components.diskShare.isRefusing)
       this.reporter.reportRefusingQueues(from.nodeId, decoded.publication)
     if (decoded.sequence > 0 && (sender.deferred.count > 0 || this.#mustDefer(from, decoded, nowMs))) {
@@ -203,7 +210,7 @@ export class ForwardReceiver {
   }
 
   /** Delivers a PACKETS frame. Returns false at the first malformed packet, or if `sendResume` was never called for the peer. */
-  takePackets(nodeId: NodeId, frame: Uint8Array, publisher: ClientId): boolean {
+  takePackets(nodeId: NodeId, frame: Uint8Array, publisher: ClientId, isOvertaken = false): boolean {
     const { packets, local } = this.#components
     if (!this.#senders.has(nodeId)) return false
     const isVersion5 = frame[0] === frameKind.packets5
@@ -212,7 +219,8 @@ export class ForwardReceiver {
       const publication = packets.read(frame, at, isVersion5, publisher)
       if (publication === undefined) return false
       this.stats.received++
-      if (local.deliverOrdinary(publication) === 0) this.#countUnmatched(nodeId)
+      if (isOvertaken) this.stats.overtaken++
+      else if (local.deliverOrdinary(publication) === 0) this.#countUnmatched(nodeId)
       at = publication.packet.end
     } while (at < frame.length)
     return true
@@ -338,6 +346,11 @@ export class ForwardReceiver {
       this.#components.local.point.tracer?.accepted(nodeId, accepted)
     }
   }
+}
+
+/** False for QoS 1 and 2, wills and retained writes, which have their own ordering, and for shared subscriptions, which have none. */
+function isOrderedByLink({ publication: { qos, id, stamp }, target }: ForwardedPublish): boolean {
+  return qos === 0 && id === undefined && stamp === undefined && target === undefined
 }
 
 /**

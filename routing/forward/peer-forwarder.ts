@@ -25,6 +25,7 @@ import {
 } from '../wire/forward-codec.ts'
 import { isDemandFrame } from '../wire/demand-codec.ts'
 import { decodeHold } from '../wire/hold-codec.ts'
+import { isOrderFrame } from '../wire/order-codec.ts'
 import { DemandQueries } from './demand-queries.ts'
 import type { ForwarderComponents } from './forward-context.ts'
 import type { ForwardPeer } from './forward-peer.ts'
@@ -40,6 +41,7 @@ import type { OutboxLimits, Undelivered } from './peer-queue.ts'
 import { PeerBacklogs } from './peer-backlogs.ts'
 import { PendingForwards } from './pending-forwards.ts'
 import { PublisherNames } from './publisher-names.ts'
+import { Qos0Order } from './qos0-order.ts'
 import type { UndeliveredListener } from '../index/shared-groups.ts'
 import type { TracePoint } from '../trace/trace-point.ts'
 import { TracedAcceptance } from '../trace/traced-publication.ts'
@@ -54,6 +56,7 @@ export class PeerForwarder implements Forwarder {
   readonly backlogs: PeerBacklogs
   readonly demand: DemandQueries
   readonly flushes: FlushRounds
+  readonly order: Qos0Order
   /** `peers.byId`, cached because every publication reads it. */
   readonly #byId: ReadonlyMap<NodeId, ForwardPeer>
   readonly #components: ForwarderComponents
@@ -95,6 +98,7 @@ export class PeerForwarder implements Forwarder {
     this.#byId = this.peers.byId
     this.#lagging = new LaggingPeers(context, options.acceptTimeoutMs, peer => this.peers.makeDurable(peer))
     this.flushes = new FlushRounds(components, this.#byId)
+    this.order = new Qos0Order(components, this.#byId)
     this.#pendingForwards = new PendingForwards({ ...context, receiver: this.receiver }, this.#byId, peer =>
       this.#added(peer, undefined),
     )
@@ -147,6 +151,7 @@ export class PeerForwarder implements Forwarder {
     this.peers.setMembers(members)
     for (const { nodeId } of members) this.#sendResume(nodeId)
     this.flushes.changed()
+    this.order.check()
   }
 
   /**
@@ -164,6 +169,7 @@ export class PeerForwarder implements Forwarder {
     this.peers.stop()
     this.receiver.stop()
     this.flushes.stop()
+    this.order.stop()
   }
 
   /**
@@ -233,7 +239,7 @@ export class PeerForwarder implements Forwarder {
   ): void {
     const peer = this.#byId.get(nodeId)
     if (peer === undefined || peer.presence === 'forgotten' || this.#isStopped) return
-    if (publication.qos === 0) peer.hasSentQos0 = true
+    if (publication.qos === 0) peer.hasSentQos0 = peer.probes.isNeeded = true
     const { current } = this.#point
     if (current === undefined) {
       const { packet } = publication
@@ -362,6 +368,7 @@ export class PeerForwarder implements Forwarder {
     const peer = this.#byId.get(nodeId)
     if (peer?.incarnation !== incarnation) return
     peer.unlinked()
+    this.order.check()
   }
 
   #onDrain(nodeId: NodeId): void {
@@ -372,6 +379,7 @@ export class PeerForwarder implements Forwarder {
     this.receiver.sendAccepts()
     this.flushes.ask(peer)
     this.flushes.answer(peer)
+    this.order.send(peer)
   }
 
   #onFrame(from: PeerAddress, frame: Uint8Array): void {
@@ -382,9 +390,9 @@ export class PeerForwarder implements Forwarder {
     const peer = this.#byId.get(from.nodeId)
     if (peer === undefined || peer.incarnation !== from.incarnation || this.#isStopped) return
     const isValid = hasPackets(frame)
-      ? this.receiver.takePackets(from.nodeId, frame, this.publishers.of(from.nodeId))
+      ? this.receiver.takePackets(from.nodeId, frame, this.publishers.of(from.nodeId), peer.isOvertaken)
       : isPublish(frame)
-        ? this.receiver.take(from, frame, this.publishers.of(from.nodeId))
+        ? this.receiver.take(from, frame, this.publishers.of(from.nodeId), peer.isOvertaken)
         : this.#onControl(peer, frame)
     if (isValid) return
     this.stats.rejected++
@@ -402,6 +410,7 @@ export class PeerForwarder implements Forwarder {
     const kind = frame[0]
     if (kind === frameKind.trace) return this.#onTrace(peer.nodeId, frame)
     if (isDemandFrame(kind)) return this.demand.take(peer.nodeId, frame)
+    if (isOrderFrame(kind)) return this.order.take(peer, frame)
     if (kind === frameKind.forget) {
       peer.isLeaving = true
       return frame.length === 1
@@ -434,6 +443,7 @@ export class PeerForwarder implements Forwarder {
     this.#lagging.accepted(peer)
     if (kind === frameKind.resume) {
       peer.resumed()
+      this.order.resumed(peer)
       this.flushes.ask(peer)
     }
     this.#sendWaiting(peer)

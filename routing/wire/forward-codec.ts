@@ -38,6 +38,13 @@ export const frameKind = {
   /** Like `askDemand`, but asks whether any member, connected or not, has space for orphaned messages. */
   askSpace: 21,
   demand: 19,
+  /** Follows QoS 0 forwards on the link. A `probed` frame confirms that they have been delivered. */
+  probe: 22,
+  probed: 23,
+  /** Asks the peer to send `discard` to a third node, which has not confirmed a probe. */
+  stalled: 24,
+  /** Asks the peer to drop a third node's QoS 0 forwards until that node's probe arrives. */
+  discard: 25,
 } as const
 
 const QOS_MASK = 0b0000_0011
@@ -380,11 +387,11 @@ export function forgetFrame(): Uint8Array {
 
 const POSITION_BYTES = 9
 
-type PositionKind = 'accept' | 'resume' | 'refuse' | 'flush' | 'flushed' | 'go'
+type PositionKind = 'accept' | 'resume' | 'refuse' | 'flush' | 'flushed' | 'go' | 'probe' | 'probed'
 
 /**
  * Encodes a frame that carries one number: a cumulative sequence (ACCEPT, RESUME), a single sequence (REFUSE, GO)
- * or a token (FLUSH, FLUSHED).
+ * or a token (FLUSH, FLUSHED, PROBE, PROBED).
  */
 export function encodePosition(kind: (typeof frameKind)[PositionKind], sequence: number): Uint8Array {
   const frame = new Uint8Array(POSITION_BYTES)

@@ -35,6 +35,8 @@ export abstract class ConnectionOutput<Services extends OutputServices> implemen
   packetBytesMax = ANY_PACKET_BYTES
   session: Session | undefined
   protected sender: PublishSender | undefined
+  /** See `PublisherOrder`. */
+  hasPublishedQos0 = false
   pendingRetained: RetainedDelivery | undefined
   /** Exists only while output is pending or the stream may still be using its buffers. */
   #output: OutputBuffer | undefined

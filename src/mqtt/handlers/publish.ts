@@ -69,6 +69,7 @@ export function handlePublish(
     return 'closed'
   }
   if (qos === 0) {
+    connection.hasPublishedQos0 = true
     if (verdict === undefined) routeUnacknowledged(connection, topic, start, bodyStart)
     else if (isPublication(verdict)) services.ingress.publish(connection, verdict)
     return 'continue'

@@ -112,6 +112,7 @@ export class SessionDepartures implements DepartingSessions {
     const waits: ((next: () => void) => void)[] = [
       next => this.#whenRouted(session, next),
       next => this.#whenPublished(session, next),
+      next => this.#services.forwarder.order.whenOrdered(session.clientId, departure.to, next),
       next => this.#whenWatermarksCached(session, next),
       next => this.#whenInMemory(session, departure, next),
     ]

@@ -12,6 +12,7 @@ import type {
   LeavingSession,
   SessionHolder,
 } from '../../../core/ports/session-ownership.ts'
+import type { PublisherOrder } from '../../../core/ports/routing.ts'
 import { tenantOfClientId } from '../../../core/directory/tenant-names.ts'
 import type { PendingEstablishments } from '../connection/pending-establishments.ts'
 import type { MqttServices } from '../mqtt-services.ts'
@@ -345,6 +346,10 @@ export class HeldSessions implements SessionHolder {
     session.client?.connection.closeWithoutWill?.(
       'its will was published while this node was considered dead',
     )
+  }
+
+  get publisherOrder(): PublisherOrder {
+    return this.#services.forwarder.order
   }
 
   whenWillSettled(clientId: ClientId, action: () => void): void {

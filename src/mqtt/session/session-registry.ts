@@ -262,6 +262,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
       remote: connection.stream.remote,
       detail,
     }))
+    if (connection.hasPublishedQos0) this.#services.forwarder.order.publisherLeft(clientId)
     // If a crash loses the disconnect time, the session expires later. With a will or presence events, others would notice.
     const mayWait = session.isJournaled && session.will === undefined && this.#services.presence === undefined
     const { isAttached } = connection

@@ -155,6 +155,12 @@ export class SteeredForwarder implements Forwarder {
     this.forward(nodeId, publication, acceptance)
   }
 
+  readonly order = {
+    publisherLeft(): void {},
+    isInTransit: () => false,
+    whenOrdered: (_clientId: string, _to: string, done: () => void) => done(),
+  }
+
   whenFlushed(): void {}
 
   pendingForwardsOf(): undefined {
