@@ -90,6 +90,8 @@ export interface Publication {
   readonly isStoredAgain?: true
   /** Set on a topic's stored write that a session gets again (PROTOCOL 10.13). */
   readonly isRepeat?: true | undefined
+  /** Set during delivery for a will that follows its client's outdated status a second time (PROTOCOL 11.7). */
+  readonly isRepeatedWill?: true
   /** Undefined until the ingress node assigns it. At QoS 0 only a will has one. */
   readonly id?: MessageId | undefined
   /** Set by the ingress node on a message that replaces its topic's retained message. */

@@ -37,15 +37,16 @@ export class WillOrder implements StatusOrder {
   readonly #delivered = new Map<string, RetainedEntry>()
 
   noteDelivered(will: Publication, stamp: RetainedStamp): void {
-    const { topic, payload, properties, qos } = will
+    const { topic, payload, properties } = will
     if (queuedBytes(will) > limits.deliveredWillBytesMax || this.#following(topic, stamp) !== undefined)
       return
     this.#delivered.delete(topic)
-    // Without an id, sessions do not drop the repeat. It is a duplicate, which QoS 2 does not allow.
+    // Without an id, sessions do not drop the repeat. It is a duplicate, which only QoS 1 allows.
     this.#delivered.set(topic, {
       ...will,
       id: undefined,
-      qos: qos === 0 ? 0 : 1,
+      qos: 1,
+      isRepeatedWill: true,
       stamp,
       payload: new Uint8Array(payload),
       properties: properties && new Uint8Array(properties),

@@ -102,14 +102,14 @@ export const onlyStoredWritesRepeat: Checker = (outcome, onExempt) => {
   const previous = new Map<string, string>()
   const seen = new Set<string>()
 
-  /** True for a second delivery, below QoS 2, that directly follows another write of its topic which may be older. */
+  /** True for a second delivery, at QoS 1, that directly follows another write of its topic which may be older. */
   const isRepeat = ({ clientId, connection, topic, payload, qos }: DeliveryRecord): boolean => {
     const before = previous.get(`${clientId} ${topic}`)
     const wasSeen = seen.has(`${clientId} ${payload}`)
     previous.set(`${clientId} ${topic}`, payload)
     seen.add(`${clientId} ${payload}`)
     const write = writes.get(payload)
-    if (!wasSeen || qos === 2 || write === undefined || before === undefined) return false
+    if (!wasSeen || qos !== 1 || write === undefined || before === undefined) return false
     // A deletion cannot be identified.
     const mayBeOlder = (other: PublishRecord | undefined): boolean =>
       other !== undefined &&

@@ -22,6 +22,8 @@ export function newMqttStats() {
     droppedQueueFull: 0,
     droppedTooLarge: 0,
     droppedExpired: 0,
+    /** Retained writes that a client did not get at QoS 0, because a newer one had arrived first. */
+    droppedOutdated: 0,
     sessionsTakenOver: 0,
     /** Closed connections whose waiting messages were given up; see `DetachedInput`. */
     detachedInputsDiscarded: 0,

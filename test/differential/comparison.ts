@@ -32,10 +32,19 @@ export function differences(
     round.absent?.includes(client) === true ||
     missable.has(`${client} ${label}`) ||
     grapevine.uncertain.has(label)
-  const isCertain = ({ round: number, client, label, qos }: Delivery): boolean =>
+  // An outdated write of a topic with several writers is not delivered at QoS 0.
+  const mayBeSkipped = new Set(
+    [...writesOf(round)].flatMap(([topic, writes]) =>
+      isContested(writes)
+        ? writes.map(({ label }) => label).filter(label => label !== grapevine.stored[index]!.get(topic))
+        : [],
+    ),
+  )
+  const isCertain = ({ round: number, client, label, qos, wasPublishedAtQos0 }: Delivery): boolean =>
     number === index &&
     client !== LATECOMER &&
-    !(qos === 0 && mayBeMissedAtQos0(client, label)) &&
+    !((qos === 0 || wasPublishedAtQos0) && mayBeMissedAtQos0(client, label)) &&
+    !(qos === 0 && mayBeSkipped.has(label)) &&
     label !== BUSY_LABEL
   const factsOf = (run: ScriptRun, deliveries: readonly Delivery[]): Facts =>
     new Map([
@@ -49,6 +58,7 @@ export function differences(
   const received = grapevine.deliveries.filter(delivery => delivery.round === index)
   return [
     ...differentFacts(expected, actual),
+    ...repeatedAtQos0(received),
     ...staleValues(round, received, grapevine.stored[index]!),
     ...staleLateValues(round, received, grapevine.stored[index]!),
     ...overtakenReplay(received),
@@ -114,7 +124,7 @@ function withoutRedeliveries(deliveries: readonly Delivery[]): Delivery[] {
 }
 
 /**
- * Leaves out the repeats that PROTOCOL 15.4 allows: an unchanged retained write, below QoS 2, right after another write of its topic. A
+ * Leaves out the repeats that PROTOCOL 10.13 allows: an unchanged retained write, at QoS 1, right after another write of its topic. A
  * client that is absent in `round` may have lost that other write at QoS 0.
  */
 function withoutRepeats(round: Round, deliveries: readonly Delivery[]): Delivery[] {
@@ -134,11 +144,20 @@ function withoutRepeats(round: Round, deliveries: readonly Delivery[]): Delivery
     const isRepeat = isUnchanged && (lastWrites.get(stream) !== label || hasLostWrite)
     contents.set(`${stream} ${label}`, content)
     lastWrites.set(stream, label)
-    return !isRepeat || qos === 2
+    return !isRepeat || qos !== 1
   })
 }
 
-/** A subscription that has received all writes of a topic must end with the stored one. */
+function repeatedAtQos0(received: readonly Delivery[]): string[] {
+  const live = received.filter(
+    ({ qos, isWrite, isEmpty, hasRetainFlag }) => qos === 0 && isWrite && !isEmpty && !hasRetainFlag,
+  )
+  return [...Map.groupBy(live, each => `${streamOf(each)} got ${each.label}`)]
+    .filter(([, copies]) => copies.length > 1)
+    .map(([text, copies]) => `${text} ${copies.length} times at QoS 0`)
+}
+
+/** A subscription that has received all writes of a topic, or the stored one of several writers, must end with the stored one. */
 function staleValues(
   round: Round,
   received: readonly Delivery[],
@@ -153,7 +172,10 @@ function staleValues(
     const { client, topic } = deliveries[0]!
     const writes = writesByTopic.get(topic) ?? []
     const hasAll = writes.every(({ label }) => deliveries.some(delivery => delivery.label === label))
-    if (writes.length === 0 || !hasAll || valueOf(deliveries.at(-1)) === stored.get(topic)) return []
+    // Outdated writes are skipped at QoS 0.
+    const hasStored = isContested(writes) && deliveries.some(each => valueOf(each) === stored.get(topic))
+    if (writes.length === 0 || !(hasAll || hasStored) || valueOf(deliveries.at(-1)) === stored.get(topic))
+      return []
     // A QoS 2 message cannot be repeated. After a reconnect, only QoS 1 messages arrive again behind an older redelivery.
     const { qos } = deliveries.find(delivery => valueOf(delivery) === stored.get(topic)) ?? { qos: 1 }
     if (round.absent?.includes(client) === true ? qos !== 1 : qos === 2 && isContested(writes)) return []

@@ -44,13 +44,13 @@ describe('A subscriber’s last retained write', () => {
       await harness.subscribe(reader, '#')
     })
 
-    it('does not overtake a queued one at QoS 0, and neither do the QoS 0 messages behind it', async () => {
+    it('does not overtake a queued one at QoS 0, unlike the QoS 0 messages of other topics', async () => {
       await publish(harness, device, 'other', 'in flight')
       await write('offline', 1)
       await write('online', 0)
       await publish(harness, device, 'other', 'event', { qos: 0 })
       await publish(harness, device, 'other', 'queued')
-      assert.deepEqual(await received(), ['in flight', 'offline', 'online', 'event', 'queued'])
+      assert.deepEqual(await received(), ['in flight', 'event', 'offline', 'online', 'queued'])
       assert.equal(harness.broker.stats.heldBytes, 0)
     })
 
@@ -62,7 +62,7 @@ describe('A subscriber’s last retained write', () => {
       assert.deepEqual(await received(), ['in flight', 'online', 'offline', 'online'])
     })
 
-    it('is repeated at QoS 0 only after the older write, however long that waits in the queue', async () => {
+    it('is a QoS 0 write that is repeated only after the older one, however long that waits in the queue', async () => {
       await write('online', 0)
       await publish(harness, device, 'other', 'in flight')
       deliverWrite('offline', -10_000_000)
@@ -216,7 +216,7 @@ describe('A subscriber’s last retained write', () => {
       })
 
       for (const [outcome, hasNewer, last] of [
-        ['is repeated at QoS 0 once the tail has ended', false, 'stored'],
+        ['is a QoS 0 write that is repeated once the tail has ended', false, 'stored'],
         ['is not followed by a QoS 0 repeat that was outdated while it waited for the tail', true, 'newer'],
       ] as const)
         it(outcome, async () => {
@@ -266,7 +266,7 @@ describe('A subscriber’s last retained write', () => {
         ['', 'on'],
         ['on', '', 'on'],
       ])
-        it(`is a deletion although the node crashes after the older writes ${JSON.stringify(older)}`, async () => {
+        it(`stays a deletion after the older QoS 0 writes ${JSON.stringify(older)}`, async () => {
           const { retained } = harness.broker
           const entries = older.map(text => entryOf(text, 0, retained.hybridClock.next()))
           openTail()
@@ -278,10 +278,7 @@ describe('A subscriber’s last retained write', () => {
           session().queue.holdFrom = Infinity
           session().pump()
           await harness.clock.advance(1000)
-          assert.deepEqual(payloadsOf(reader.of('publish')).slice(1, 1 + older.length), older)
-          harness = await harness.afterCrash()
-          reader = await harness.connect('reader', PERSISTENT)
-          assert.equal((await received()).at(-1), '')
+          assert.deepEqual(await received(), ['', ''])
         })
 
       for (const [what, isOnDisk, hasRepeat] of [
@@ -391,7 +388,7 @@ describe('A subscriber’s last retained write', () => {
         const session = sessions.held.get('reader') ?? assert.fail()
         const id = { incarnation: 99, number: 1 }
         const forwards = {
-          older: entryOf('older', 0, retained.hybridClock.next()),
+          older: entryOf('older', 1, retained.hybridClock.next()),
           stored: { ...entryOf('stored', 1, retained.hybridClock.next()), id },
         }
         // The session has received the stored write on its previous node.
@@ -402,10 +399,10 @@ describe('A subscriber’s last retained write', () => {
         harness.broker.repeats.expectForward(forwards.stored, match, 0)
         for (const name of order) session.deliver(forwards[name], match)
         await harness.clock.advance(500)
-        assert.equal(payloadsOf(reader.of('publish'))[0], 'older')
+        assert.deepEqual(payloadsOf(reader.of('publish')), ['older'])
         harness = await harness.afterCrash()
         reader = await harness.connect('reader', PERSISTENT)
-        assert.deepEqual(await received(), ['stored'])
+        assert.deepEqual(await received(), ['older', 'stored'])
       })
 
     it('is a deletion that is stored while the payload for a repeat is being read', async () => {
@@ -702,7 +699,8 @@ describe('A subscriber’s last retained write', () => {
         const other = await harness.connect('other')
         await harness.subscribe(other, '#')
         await harness.clock.advance(1000)
-        const [older, stored] = entriesOf(0, 'older', 'stored')
+        const [older] = entriesOf(1, 'older')
+        const [stored] = entriesOf(0, 'stored')
         const session = harness.broker.sessions.held.get('other') ?? assert.fail()
         const subscription = session.subscriptions.get('#') ?? assert.fail()
         harness.broker.repeats.sentFromQueue(session, stored!, subscription)

@@ -64,11 +64,12 @@ for (const isIndexShared of [false, true])
       assert.deepEqual(world.receivedBy('sub'), ['pub-2', 'other-1'])
     })
 
-    it('is delivered if it is concurrent with the write of another client', async () => {
+    it('is skipped by the session if it is concurrent with the write of another client', async () => {
       await write(publisher)
       await write(await world.connect('other', 'node-2'))
       await recoverAfter(0)
-      assert.deepEqual(world.receivedBy('sub'), ['other-1', 'pub-1', 'other-1'])
+      assert.deepEqual(world.receivedBy('sub'), ['other-1'])
+      assert.equal(droppedCount(), 0)
     })
 
     it('is delivered if it is still the stored one', async () => {

@@ -89,6 +89,7 @@ describe('the checkers of retained topics with two writers', () => {
       { received: ['stored', 'other', 'stored'], otherDelayMs: 1000 },
       'retained-repeats',
     ],
+    ['report a repeat at QoS 0', { received: ['stored', 'other', 'stored'], qos: 0 }, 'retained-repeats'],
     ['report a repeat at QoS 2', { received: ['stored', 'other', 'stored'], qos: 2 }, 'retained-repeats'],
     ['report an acknowledged write that was dropped', { received: ['stored'] }, 'retained-repeats'],
   ]

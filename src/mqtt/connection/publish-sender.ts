@@ -54,6 +54,7 @@ type Delivery = Pick<QueuedMessage, 'position' | 'qos' | 'retain' | 'duplicate' 
 export class PublishSender implements SessionClient {
   liveTopics: SessionClient['liveTopics']
   waitingQos0: SessionClient['waitingQos0']
+  queuedWrites: SessionClient['queuedWrites']
   replayedBytes = 0
   replayedQos2At: number | undefined
   isStalled = false

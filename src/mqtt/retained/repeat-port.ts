@@ -22,6 +22,10 @@ export interface RepeatPort {
   /** True for a waiting repeat if the session has last sent the same or a newer write on its topic. Each owner may have queued one. */
   isNeedless(session: Recipient, message: Publication, copy: IdentifiedCopy): boolean
   isOutdated(write: RetainedEntry): boolean
+  /** True for an outdated write after which the stored one would have to be repeated. */
+  isReplaced(write: RetainedEntry): boolean
+  /** True if the session's queue has sent a newer write of the topic since it was last empty. */
+  hasSentNewer(session: Recipient, write: RetainedEntry): boolean
   /** True if `caughtUp` has work to do. */
   awaitsCatchUp(session: Recipient): boolean
   /** No message waits for the session's client any more. */

@@ -108,7 +108,7 @@ export class RetainedDelivery {
     for (const replay of this.#replays) {
       // Recording normally begins with the first stored message, which this worker's own index would have supplied by now.
       if (replay.isRemote && client !== undefined) client.liveTopics ??= new LiveTopics()
-      if (levelsMatch(replay.filterLevels, levels) && this.#session.canTakeRetained) replay.sendEarly(topic)
+      if (levelsMatch(replay.filterLevels, levels) && replay.canSend) replay.sendEarly(topic)
     }
   }
 

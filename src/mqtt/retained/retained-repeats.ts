@@ -177,6 +177,16 @@ export class RetainedRepeats implements RepeatPort {
     return !this.#stored.isCurrent(write)
   }
 
+  isReplaced(write: RetainedEntry): boolean {
+    if (this.#stored.isCurrent(write) || this.#stored.hasSameContent(write)) return false
+    // A stamp from a wrong clock makes every later write seem outdated.
+    return this.#retained.sharing?.mayBeAhead(this.#stored.latestOf(write.topic) ?? write) !== true
+  }
+
+  hasSentNewer(session: Recipient, { topic, stamp }: RetainedEntry): boolean {
+    return compareStamps(this.#lastSent.get(session)?.get(topic)?.maxStamp ?? stamp, stamp) > 0
+  }
+
   awaitsCatchUp(session: Recipient): boolean {
     return (this.#outdated.size > 0 && this.#outdated.has(session)) || this.#lastSent.has(session)
   }

@@ -95,15 +95,20 @@ export class RetainedReplay {
     return this.#remote !== undefined
   }
 
+  get canSend(): boolean {
+    const session = this.#session
+    return session.canTakeRetained || (this.subscription.qos === 0 && session.canTakeRetainedAtQos0)
+  }
+
   /**
    * Returns true once everything is sent; false if it must wait for the client, a payload or its turn. With `holdsLive`, reading does not
    * wait for the client, so that live messages are not held behind a replay that has nothing left.
    */
   send(holdsLive: boolean): boolean {
     while (this.#next < this.#batch.length || !this.#cursor.isDone) {
-      if (!(holdsLive ? this.#session.mayReadRetained : this.#session.canTakeRetained)) return false
+      if (!(holdsLive && this.#session.mayReadRetained) && !this.canSend) return false
       if (this.#next === this.#batch.length && !this.#readBatch()) return this.#cursor.isDone
-      if (!this.#session.canTakeRetained) return false
+      if (!this.canSend) return false
       this.#prefetch()
       const message = this.#batch[this.#next]
       if (message !== undefined && !this.#deliver(message)) return false

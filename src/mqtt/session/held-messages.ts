@@ -44,10 +44,6 @@ export class HeldMessages {
     return this.#messages.length
   }
 
-  get first(): HeldMessage | undefined {
-    return this.#messages[0]
-  }
-
   /** Returns false, and adds nothing, at the limit of this list or of the worker. */
   add(message: HeldMessage): boolean {
     const { byteCount, publication, untilMs } = message
@@ -57,12 +53,6 @@ export class HeldMessages {
     this.#count(byteCount)
     this.#timer ??= this.#checkAt(untilMs)
     return true
-  }
-
-  shift(): HeldMessage | undefined {
-    const message = this.#messages.shift()
-    if (message !== undefined) this.#count(-message.byteCount)
-    return message
   }
 
   /** Removes and returns the messages that satisfy `isTaken`, which is called in order. */
@@ -86,7 +76,7 @@ export class HeldMessages {
   #checkAt(atMs: number): Timer {
     const { clock } = this.#services
     return clock.schedule(Math.max(0, atMs - clock.now()), () => {
-      const { untilMs } = this.first as HeldMessage
+      const { untilMs } = this.#messages[0] as HeldMessage
       if (untilMs > atMs) this.#timer = this.#checkAt(untilMs)
       else this.#onTimeout()
     })

@@ -55,6 +55,16 @@ export class OverlappingSubscriptions {
     return others.length === 0 ? undefined : mergeSubscriptions(others)
   }
 
+  /** Returns the part of a match whose copies are sent above QoS 0, if there is one. */
+  aboveQos0(match: LocalMatch): LocalMatch | undefined {
+    if (match.qos === 0) return undefined
+    const { parts } = match
+    if (!this.#isSeparate || parts === undefined || parts.every(({ qos }) => qos > 0)) return match
+    const aboveQos0 = new Set(parts.filter(({ qos }) => qos > 0).map(identifierOf))
+    const kept = parts.filter(part => aboveQos0.has(identifierOf(part)))
+    return kept.length === parts.length ? match : mergeSubscriptions(kept)
+  }
+
   /** Returns the number of packets in which a message with these options is sent. */
   copyCount({ subscriptionIdentifiers }: Pick<Copy, 'subscriptionIdentifiers'>): number {
     return this.#isSeparate ? Math.max(1, subscriptionIdentifiers.length) : 1

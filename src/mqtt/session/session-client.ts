@@ -1,7 +1,8 @@
 import type { LocalMatch } from '../../../core/ports/routing.ts'
 import type { Publication } from '../../../core/publication.ts'
 import type { QueuedMessage } from './delivery-queue.ts'
-import type { HeldMessages } from './held-messages.ts'
+import type { QueuedWrites } from './queued-writes.ts'
+import type { WaitingQos0 } from './waiting-qos0.ts'
 import type { LiveTopics } from '../retained/live-topics.ts'
 
 export type IdentifiedCopy = Pick<LocalMatch, 'subscriptionIdentifiers'>
@@ -63,8 +64,10 @@ export interface SessionClient {
     | undefined
   /** Records topics only if the client's first message is a stored retained one, so that other clients do not pay for it. */
   liveTopics?: LiveTopics | undefined
-  /** QoS 0 messages that wait until the queue has been sent up to their position. Undefined while there are none. */
-  waitingQos0?: HeldMessages | undefined
+  /** QoS 0 messages that wait for queued messages. Undefined while there are none. */
+  waitingQos0?: WaitingQos0 | undefined
+  /** Built when a retained write meets a backlog. */
+  queuedWrites?: QueuedWrites | undefined
   /** The size of the last stored retained message, until the output has drained. It is no sign of a slow client. */
   replayedBytes?: number
   /** The position of the last stored retained message at QoS 2, which is sent only after its commit. */

@@ -8,6 +8,7 @@ import type { NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { LocalMatch } from '../../../core/ports/routing.ts'
+import type { QueuedRecord } from '../../../core/ports/storage/session-journal.ts'
 import { isWillId, queuedBytes, type Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { repeatOf } from '../../../core/retained/queued-stamp.ts'
@@ -50,9 +51,14 @@ export abstract class SessionDelivery extends SessionSending {
     return this.departure === undefined && this.hasRoom && !this.services.room.isFull
   }
 
+  /** Like `canTakeRetained`, for a QoS 0 subscription, whose messages bypass the queue. */
+  get canTakeRetainedAtQos0(): boolean {
+    const { client } = this
+    return client !== undefined && client.canSendAcknowledged() && leavesOutputForLive(client)
+  }
+
   #leavesRoomForLive(client: SessionClient): boolean {
-    if ((client.unreadBytes ?? 0) > limits.replayOutputBytesMax || client.waitingQos0 !== undefined)
-      return false
+    if (!leavesOutputForLive(client) || client.waitingQos0 !== undefined) return false
     if (this.services.windows.fillsShare(this.queuedCount, this.existingQueue?.byteCount ?? 0)) return false
     return this.isWithin(REPLAY_FRACTION) && hasWindowSpace(this, client)
   }
@@ -91,9 +97,25 @@ export abstract class SessionDelivery extends SessionSending {
         return this.#skipDuplicate(publication, match)
       if (match.group === undefined && !this.recordWill(publication)) return
     }
-    const options = match.parts === undefined ? match : this.services.overlaps.resolve(match, publication)
+    const wanted = publication.stamp === undefined ? match : this.#skipOutdatedAtQos0(publication, match)
+    if (wanted === undefined) return
+    const options = wanted.parts === undefined ? wanted : this.services.overlaps.resolve(wanted, publication)
     if (this.attachedClient?.pendingRetained?.holds(publication, options) !== true)
       this.#deliverLive(publication, options)
+  }
+
+  /**
+   * Returns the part of the match that gets a retained write. An outdated one is not sent at QoS 0, because the stored one would have to
+   * follow it a second time (PROTOCOL 10.13).
+   */
+  #skipOutdatedAtQos0(write: Publication, match: LocalMatch): LocalMatch | undefined {
+    if (match.group !== undefined || !this.isClient || this.attachedClient === undefined) return match
+    const acknowledged = write.qos === 0 ? undefined : this.services.overlaps.aboveQos0(match)
+    if (acknowledged === match) return match
+    if (write.isRepeatedWill === true) return acknowledged
+    if (!this.services.repeats.isReplaced(write as RetainedEntry)) return match
+    this.countDrop('droppedOutdated')
+    return acknowledged
   }
 
   #deliverLive(publication: Publication, match: LocalMatch, heldAt?: number): void {
@@ -109,8 +131,9 @@ export abstract class SessionDelivery extends SessionSending {
         ? this.#enqueue(publication, match, keepsRetain(publication, match))
         : this.sendQos0InOrder(publication, match)
     if (isTaken) retained?.afterLive(publication, heldAt)
-    if (isTaken && publication.stamp !== undefined && match.group === undefined && this.isClient)
-      this.services.repeats.delivered(this, publication as RetainedEntry, match, this.hasSentLast(qos))
+    if (!isTaken || publication.stamp === undefined || match.group !== undefined || !this.isClient) return
+    const isSent = this.hasSentLast(qos, publication.topic)
+    this.services.repeats.delivered(this, publication as RetainedEntry, match, isSent)
   }
 
   /**
@@ -194,11 +217,16 @@ export abstract class SessionDelivery extends SessionSending {
     })
   }
 
-  /** Delivers a topic's stored write again (PROTOCOL 10.13). Returns false if the match rules that out. */
+  /**
+   * Delivers a topic's stored write again (PROTOCOL 10.13), at QoS 1, the only level that allows a duplicate. A QoS 0 subscription skips
+   * outdated writes, so it needs the stored one only if it has missed it. Returns false if the match rules the repeat out.
+   */
   deliverRepeat(write: Publication, given: LocalMatch): boolean {
     const match = write.qos === 2 ? this.services.overlaps.belowQos2(given) : given
     if (match === undefined || (match.noLocal && write.publisher === this.clientId)) return false
-    this.deliver(write, match)
+    const acknowledged = this.services.overlaps.aboveQos0(match)
+    if (acknowledged === undefined) this.deliver(write, match)
+    else this.deliver(write.qos === 0 ? { ...write, qos: 1 } : write, acknowledged)
     return true
   }
 
@@ -234,12 +262,23 @@ export abstract class SessionDelivery extends SessionSending {
     if (publication.expiresAtMs !== undefined)
       this.services.sweeper.add(this, position, publication.expiresAtMs)
     const mayUnload = this.isJournaled && !this.keepsForMerging(queue)
-    if (mayUnload && (this.isDormant || queue.isBeyondWindow(position))) queue.addStored(message)
+    if (mayUnload && (this.isDormant || queue.isBeyondWindow(position))) this.#addStored(message)
     else queue.add(message)
     queue.skipTo(position + copyCount) // each copy will need a packet identifier
     if (maySend) this.pump()
     return true
   }
+
+  #addStored(message: QueuedRecord): void {
+    const client = this.attachedClient
+    this.queue.addStored(message)
+    if (client !== undefined && this.isClient && message.publication.stamp !== undefined)
+      this.queuedWritesOf(client).note(message)
+  }
+}
+
+function leavesOutputForLive({ unreadBytes = 0 }: SessionClient): boolean {
+  return unreadBytes <= limits.replayOutputBytesMax
 }
 
 function qosOf(publication: Publication, match: LocalMatch): QoS {

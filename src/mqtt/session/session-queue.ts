@@ -246,7 +246,7 @@ export abstract class SessionQueue implements Backlog {
     return isDefault && !this.isJournaled && this.services.slow.disconnect(this)
   }
 
-  countDrop(cause: 'droppedDenied' | 'droppedExpired' | 'droppedQueueFull' | 'droppedTooLarge'): void {
+  countDrop(cause: `dropped${'Denied' | 'Expired' | 'Outdated' | 'QueueFull' | 'TooLarge'}`): void {
     this.services.stats[cause]++
     this.droppedDeliveries++
   }

@@ -1,17 +1,17 @@
 /**
  * Sends a `Session`'s messages to its client, and completes their exchanges. It is a base class, so that a session costs no further object.
  */
-import { limits } from '../../../core/limits.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { LocalMatch } from '../../../core/ports/routing.ts'
 import type { QueuedRecord } from '../../../core/ports/storage/session-journal.ts'
 import { packetBytesOf, type Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { packetIdOf, type DeliveryQueue, type QueuedMessage } from './delivery-queue.ts'
-import { heldBytesOf, HeldMessages, type HeldMessage } from './held-messages.ts'
 import type { Copy } from './overlapping-subscriptions.ts'
+import { QueuedWrites } from './queued-writes.ts'
 import type { IdentifiedCopy, SessionClient } from './session-client.ts'
 import { SessionQueue } from './session-queue.ts'
+import { WaitingQos0 } from './waiting-qos0.ts'
 
 /** True if a live message is sent with RETAIN set [MQTT-3.3.1-12] [MQTT-3.3.1-13]. */
 export function keepsRetain({ retain }: Publication, { retainAsPublished }: LocalMatch): boolean {
@@ -33,31 +33,41 @@ export abstract class SessionSending extends SessionQueue {
     return sizeLimit < Infinity && packetBytesOf(publication) > sizeLimit
   }
 
-  /**
-   * Sends a live message at QoS 0. A retained write waits for the queued messages, which may include an older write of its topic, and
-   * later QoS 0 messages wait behind it (PROTOCOL 10.13). Any message waits for a replayed one that awaits its commit.
-   * Returns false if the message is dropped.
-   */
+  /** Sends a live message at QoS 0, at once unless it must wait for an older message of its topic. Returns false if it is dropped. */
   protected sendQos0InOrder(publication: Publication, match: LocalMatch): boolean {
     const client = this.attachedClient
     if (client === undefined) return false
-    const mustWait =
-      client.waitingQos0 !== undefined ||
-      (publication.stamp !== undefined && this.#firstUnsent < Infinity) ||
-      (client.replayedQos2At !== undefined && this.queue.firstWaiting <= client.replayedQos2At)
-    if (mustWait && this.#delayQos0(client, publication, match)) return true
+    if (this.#mustWait(client, publication, match) && this.#delayQos0(client, publication, match)) return true
     return this.sendQos0(publication, match, keepsRetain(publication, match))
+  }
+
+  #mustWait(client: SessionClient, publication: Publication, match: LocalMatch): boolean {
+    if (client.waitingQos0?.has(publication.topic) === true) return true
+    if (publication.stamp === undefined && client.replayedQos2At === undefined) return false
+    // A migration tail may bring an older write, but not for a QoS 0 subscription.
+    if (publication.stamp !== undefined && match.qos > 0 && this.#firstUnsent === -1) return true
+    const firstWaiting = this.existingQueue?.firstWaiting ?? Infinity
+    return firstWaiting < Infinity && firstWaiting < this.#turnOf(client, publication)
+  }
+
+  /**
+   * Returns the position below which the queue must be sent before this QoS 0 message. A retained write follows the queued writes of its
+   * topic (PROTOCOL 10.13), and any message follows a replayed one that awaits its commit.
+   */
+  #turnOf(client: SessionClient, { topic, stamp }: Publication): number {
+    const replayEnd = (client.replayedQos2At ?? -1) + 1
+    if (stamp === undefined) return replayEnd
+    return Math.max(replayEnd, this.queuedWritesOf(client).endOf(topic, this.queue))
+  }
+
+  protected queuedWritesOf(client: SessionClient): QueuedWrites {
+    return (client.queuedWrites ??= new QueuedWrites(this.services.overlaps))
   }
 
   /** Returns false at the limit, after sending the messages that were waiting. */
   #delayQos0(client: SessionClient, publication: Publication, match: LocalMatch): boolean {
-    const waiting = (client.waitingQos0 ??= new HeldMessages(this.services, () =>
-      this.#sendWaitingQos0(true),
-    ))
-    const untilMs = this.services.clock.now() + limits.heldMsMax
-    const position = this.queue.nextPosition
-    if (waiting.add({ publication, match, position, byteCount: heldBytesOf(publication), untilMs }))
-      return true
+    client.waitingQos0 ??= new WaitingQos0(this.services, () => this.#sendWaitingQos0(true))
+    if (client.waitingQos0.add(publication, match, this.queue.nextPosition)) return true
     this.#sendWaitingQos0(true)
     return false
   }
@@ -66,26 +76,31 @@ export abstract class SessionSending extends SessionQueue {
   #sendWaitingQos0(isForced = false): void {
     const client = this.attachedClient
     const waiting = client?.waitingQos0
-    if (client === undefined || waiting === undefined) return
-    while (waiting.first !== undefined) {
-      if (!isForced && (waiting.first.position > this.#firstUnsent || !client.canSendAcknowledged())) return
-      const { publication, match } = waiting.shift() as HeldMessage
+    if (client === undefined || waiting === undefined || !(isForced || client.canSendAcknowledged())) return
+    const due = isForced
+      ? waiting.takeAll()
+      : waiting.takeDue(this.#firstUnsent, publication => this.#turnOf(client, publication))
+    if (waiting.isEmpty) client.waitingQos0 = undefined
+    for (const { publication, match } of due) {
       if (!this.mayStillSend(publication, match.group)) continue
-      if (this.services.repeats.isNeedless(this, publication, match)) continue
-      if (this.#isUnrepairable(publication, match)) this.countDrop('droppedExpired')
+      if (this.#isOvertaken(publication, match)) this.countDrop('droppedOutdated')
       else if (
         this.sendQos0(publication, match, keepsRetain(publication, match)) &&
         match.group === undefined
       )
         this.services.repeats.sentFromQueue(this, publication, match)
     }
-    client.waitingQos0 = undefined
   }
 
-  /** True for an outdated QoS 0 write during a migration tail. Its repeat would wait for the tail in memory, and be lost in a crash. */
-  #isUnrepairable(publication: Publication, { group }: LocalMatch): boolean {
-    if (this.#firstUnsent !== -1 || publication.qos > 0 || group !== undefined) return false
-    return publication.stamp !== undefined && this.services.repeats.isOutdated(publication as RetainedEntry)
+  /**
+   * True for a write that has waited while a newer one was sent from a migration tail. If the tail is still pending, that may yet happen, and
+   * a repeat would wait in memory and be lost in a crash.
+   */
+  #isOvertaken(publication: Publication, { group }: LocalMatch): boolean {
+    if (publication.stamp === undefined || group !== undefined) return false
+    const { repeats } = this.services
+    const write = publication as RetainedEntry
+    return (this.#firstUnsent === -1 || repeats.hasSentNewer(this, write)) && repeats.isReplaced(write)
   }
 
   /** For a QoS 0 message that has waited. Counts a drop if it has expired, or the client may no longer read it. */
@@ -130,6 +145,7 @@ export abstract class SessionSending extends SessionQueue {
 
   /** Sends waiting messages, as far as flow control allows. */
   pump(): void {
+    this.#forgetQueuedWrites()
     this.#send()
     this.#sendWaitingQos0()
     if (this.services.repeats.awaitsCatchUp(this) && this.#hasSentAll) this.services.repeats.caughtUp(this)
@@ -137,9 +153,16 @@ export abstract class SessionSending extends SessionQueue {
     if (this.client !== undefined && this.existingQueue?.isLow === true) this.services.reader.read(this)
   }
 
+  /** Frees the index once nothing waits. A migration tail invalidates it, because a tail inserts messages at any position. */
+  #forgetQueuedWrites(): void {
+    const { client } = this
+    if (client?.queuedWrites === undefined) return
+    if (this.#firstUnsent === Infinity || this.#firstUnsent === -1) client.queuedWrites = undefined
+  }
+
   /** True if the message that the session has just taken at this QoS has been sent. */
-  protected hasSentLast(qos: QoS): boolean {
-    return qos > 0 ? this.#firstUnsent === Infinity : this.attachedClient?.waitingQos0 === undefined
+  protected hasSentLast(qos: QoS, topic: string): boolean {
+    return qos > 0 ? this.#firstUnsent === Infinity : this.attachedClient?.waitingQos0?.has(topic) !== true
   }
 
   get #hasSentAll(): boolean {

@@ -370,7 +370,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
   /** Called on disconnect. In-flight messages are requeued for the next connection. */
   detach(): void {
     this.client?.pendingRetained?.close()
-    this.client?.waitingQos0?.take()
+    this.client?.waitingQos0?.takeAll()
     this.client = undefined
     this.queueDeliveries?.connectionEnded()
     this.existingQueue?.rewind()

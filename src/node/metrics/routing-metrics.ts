@@ -73,8 +73,8 @@ function dropMetrics({ mqtt, forwarder, sharedGroups, retainedReplication }: Cor
         'with no link or a full forward queue. expired_between_nodes: expired on arrival from another node. outbox_full, ' +
         'outbox_expired: in the outbox for a lagging or offline node. node_forgotten: spooled for a node that was forgotten. ' +
         'group_empty: the shared subscription had no member left. payload_missing: no reachable node had the payload of a large ' +
-        'retained message; counted once for all waiting subscribers. overtaken: a retained QoS 0 message arrived from another node ' +
-        'after a newer one on its topic.',
+        'retained message; counted once for all waiting subscribers. overtaken: a message for delivery at QoS 0 arrived from another ' +
+        'node after a newer one.',
       read,
       { cause },
     )
@@ -85,7 +85,7 @@ function dropMetrics({ mqtt, forwarder, sharedGroups, retainedReplication }: Cor
     dropped('expired', () => stats.droppedExpired),
     dropped('no_link', () => forwarder.stats.dropped),
     dropped('expired_between_nodes', () => forwarder.receiver.stats.expired),
-    dropped('overtaken', () => forwarder.receiver.stats.overtaken),
+    dropped('overtaken', () => forwarder.receiver.stats.overtaken + stats.droppedOutdated),
     dropped('outbox_full', () => forwarder.stats.outboxDropped),
     dropped('outbox_expired', () => forwarder.stats.outboxExpired),
     dropped('node_forgotten', () => forwarder.stats.abandoned),
