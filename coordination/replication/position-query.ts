@@ -11,7 +11,7 @@ import { decodeMember } from '../records/member-record.ts'
 import { resultOf, watchEntries } from '../store/store-calls.ts'
 
 /**
- * A replica's position, or the reason why it is unknown:
+ * A replica's `ownerPosition`, or the reason why it is unknown:
  * - `lost`: its host no longer has it.
  * - `untold`: its host can promote it, but cannot tell its position.
  * - `silent`: its host is a member, but has not responded.
@@ -72,7 +72,7 @@ export function reportPositions(
     // Match by replica name first: this host's node id may have changed.
     const replica = held().find(candidate => candidate.name === name)
     if (replica === undefined && parseRecord(value)?.['host'] !== nodeId) return
-    const report = encodeRecord({ isHosted: replica !== undefined, position: replica?.position })
+    const report = encodeRecord({ isHosted: replica !== undefined, position: replica?.ownerPosition })
     const put = { type: 'put', key: keys.positionReports + name, value: report, leaseId } as const
     store.transact({ compare: [], success: [put], failure: [] }).catch(() => undefined)
   })

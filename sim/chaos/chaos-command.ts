@@ -247,6 +247,7 @@ function failureOf(
     ...(plan.hasDedicatedWorkers === true ? ['--dedicated-index-worker'] : []),
     ...(plan.hasUsers === true ? ['--users'] : []),
     ...(plan.hasPowerCuts === true ? ['--power-cuts'] : []),
+    ...(plan.storageSync === 'batch' ? ['--storage-sync batch'] : []),
     ...(plan.hasMachineFaults === true ? ['--machine-faults'] : []),
     ...(plan.isMisconfigured === true ? ['--misconfigured'] : []),
     ...(plan.diskFaults === undefined ? [] : [`--disk-faults ${plan.diskFaults}`]),

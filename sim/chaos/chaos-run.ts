@@ -81,8 +81,10 @@ export interface ChaosOptions {
   readonly hasDedicatedWorkers?: boolean | undefined
   /** Adds users and tenants, whose access an operator revokes and restores. */
   readonly hasUsers?: boolean | undefined
-  /** Adds power cuts, which lose a machine's latest writes. Needs replication. */
+  /** Adds power cuts of one machine and of all. With `storageSync: 'batch'`, they hit one machine, and need replication. */
   readonly hasPowerCuts?: boolean | undefined
+  /** See `WorldOptions.storageSync`. */
+  readonly storageSync?: 'always' | 'batch' | undefined
   /** Adds the faults in `machine-faults/`. */
   readonly hasMachineFaults?: boolean | undefined
   /** Adds the faults in `misconfiguration-plan.ts`, and checks availability. Even seeds then have none of the usual faults. */
@@ -309,6 +311,7 @@ function randomFaults(world: World, options: ChaosOptions): Fault[] {
     meanGapMs: MEAN_GAPS_MS[random.uint32() % MEAN_GAPS_MS.length] as number,
     isOperated: options.isOperated,
     hasPowerCuts: options.hasPowerCuts,
+    isSynced: world.storageSync === 'always',
     hasMachineFaults: options.hasMachineFaults,
     hasLongFaults: options.hasRetained,
     hasNodeLoss: world.replicationFactor > 1,
@@ -356,6 +359,7 @@ function makeWorld({
   hasSharedIndex = false,
   hasDedicatedWorkers = false,
   hasUsers = false,
+  storageSync,
   diskFaults,
 }: ChaosOptions): World {
   // The last disk fault and the recovery from it can last two minutes beyond `minutes`.
@@ -383,6 +387,7 @@ function makeWorld({
     isDetailed,
     replicationFactor,
     inSyncReplicasMin,
+    storageSync,
     outboxMessagesMax: smallOutboxOf(seed, diskFaults),
     hasAtomicWrites: diskFaults !== undefined,
     eventsMax: nodes * workers * (minutesMax + 1) * EVENTS_PER_NODE_MINUTE_MAX,

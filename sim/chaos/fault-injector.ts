@@ -85,8 +85,11 @@ export class FaultInjector {
         for (const node of nodes) node.stop()
         return () => nodes.forEach(node => node.continue(fault.kind === 'suspend'))
       case 'burn':
-      case 'power-cut':
         return this.#loseData(ids, fault.kind)
+      case 'power-cut':
+        return this.#world.storageSync === 'always' ? this.#cutPower(ids) : this.#loseData(ids, fault.kind)
+      case 'power-cut-all':
+        return this.#cutPower(this.#allExcept([]))
       case 'burn-pair':
         return this.#losePair(ids, hit(fault.other))
       case 'burn-promoted':
@@ -200,7 +203,7 @@ export class FaultInjector {
     }
   }
 
-  /** Destroys a machine's disk (`burn`) or its latest writes (`power-cut`). A power cut is skipped if a worker is down. */
+  /** Destroys a machine's disk (`burn`) or its unsynced commits (`power-cut`). A power cut is skipped if a worker is down. */
   #loseData(ids: readonly NodeId[], kind: 'burn' | 'power-cut'): () => void {
     const isApplicable = kind === 'burn' || ids.every(nodeId => this.#world.node(nodeId).isRunning)
     return isApplicable && this.#mayLose(ids) ? this.#destroy(ids, kind) : this.#skip(ids, kind)
@@ -358,6 +361,11 @@ export class FaultInjector {
 
   #kill(ids: readonly NodeId[]): () => void {
     return this.#keepDown(ids, node => node.crash('killed'))
+  }
+
+  /** Only for `storage.sync: always`, under which nothing may be lost, whatever the state of the replicas. */
+  #cutPower(ids: readonly NodeId[]): () => void {
+    return this.#keepDown(ids, node => node.cutPower())
   }
 
   /** Ends each worker's process with `end`. Returns a function that starts them again. */

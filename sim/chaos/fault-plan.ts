@@ -97,6 +97,8 @@ const doubleLossKinds: typeof kinds = [
 ]
 
 const powerCutKinds: typeof kinds = [['power-cut', 25, 200, 10_000]]
+/** Added to `powerCutKinds` if commits are synced. Otherwise acknowledged writes would be lost. */
+const syncedPowerCutKinds: typeof kinds = [['power-cut-all', 5, 200, 10_000]]
 
 function machineKinds(hasReplicas: boolean): typeof kinds {
   return machineFaults
@@ -133,6 +135,7 @@ const CLUSTER_KINDS = [
   'store-restored',
   'gossip-storm',
   'kill-all',
+  'power-cut-all',
 ] as const
 
 export function planFaults(
@@ -146,6 +149,7 @@ export function planFaults(
     hasNodeLoss = false,
     hasDoubleLoss = false,
     hasPowerCuts = false,
+    isSynced = true,
     hasLongFaults = false,
     hasMachineFaults = false,
   }: {
@@ -159,8 +163,10 @@ export function planFaults(
     /** True if nodes can be permanently lost with their disks. */
     readonly hasNodeLoss?: boolean
     readonly hasDoubleLoss?: boolean
-    /** Ignored without `hasNodeLoss`: only a replica restores the writes that a power cut loses. */
+    /** Ignored without `isSynced` or `hasNodeLoss`: only a replica restores the commits that a power cut loses. */
     readonly hasPowerCuts?: boolean | undefined
+    /** True for `storage.sync: always`. */
+    readonly isSynced?: boolean
     readonly hasMachineFaults?: boolean | undefined
     readonly hasLongFaults?: boolean | undefined
   },
@@ -177,7 +183,8 @@ export function planFaults(
     ...(drawn.length === 0 ? kinds : drawn),
     ...(isOperated ? operatorKinds : []),
     ...(hasNodeLoss ? nodeLossKinds : []),
-    ...(hasNodeLoss && hasPowerCuts ? powerCutKinds : []),
+    ...(hasPowerCuts && (isSynced || hasNodeLoss) ? powerCutKinds : []),
+    ...(hasPowerCuts && isSynced ? syncedPowerCutKinds : []),
     ...(hasDoubleLoss ? doubleLossKinds : []),
     ...(hasMachineFaults ? machineKinds(hasNodeLoss) : []),
   ]
@@ -264,6 +271,7 @@ function describeEffect(fault: Fault): string {
     case 'store-emptied':
     case 'gossip-storm':
     case 'kill-all':
+    case 'power-cut-all':
       return `${fault.kind}${lasting}`
     default:
       return `${fault.kind} ${fault.node}${lasting}`

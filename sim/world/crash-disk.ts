@@ -3,7 +3,8 @@
  *
  * Appended batches are volatile until they commit. A crash keeps all committed batches and a random prefix of the rest;
  * a batch is kept whole or not at all. The disk can be slow or hang, a committed bit can flip, and the disk can be
- * full, which fails the store permanently, as with a real store. A power cut also loses recently committed batches.
+ * full, which fails the store permanently, as with a real store. With `storage.sync: batch`, a power cut also loses recently
+ * committed batches; with `always`, it is like a crash.
  */
 import { GrapevineError } from '../../core/errors.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
@@ -142,7 +143,7 @@ export class CrashDisk {
     this.#store = undefined
   }
 
-  /** Simulates a power cut: the open store loses all uncommitted batches and a random suffix of those committed in the last `SYNC_MS`. */
+  /** A power cut with `storage.sync: batch`: the open store loses all uncommitted batches and a random suffix of those committed in the last `SYNC_MS`. */
   cutPower(): void {
     const undos = this.#store?.unsyncedUndos() ?? []
     const kept = Math.floor(this.#random.fraction() * undos.length)

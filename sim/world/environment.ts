@@ -54,6 +54,8 @@ export interface WorldOptions {
   readonly replicationFactor?: number
   /** Minimum number of in-sync replicas, as in `sessions.inSyncReplicasMin`. */
   readonly inSyncReplicasMin?: number | undefined
+  /** As in `storage.sync`, which decides what a power cut loses. Default: `always`. */
+  readonly storageSync?: 'always' | 'batch' | undefined
   /** True if nodes delete the replicas that they no longer need to host, which takes ten minutes. */
   readonly deletesReplicas?: boolean
   /** Durable queues that every node declares. Default: none. */
@@ -103,7 +105,7 @@ export abstract class Environment {
   readonly uncaughtErrors: string[] = []
   /** Every start of a process, under its configured id, and of a promoted replica, under both its member name and its configured id. */
   readonly starts: { readonly nodeId: NodeId; readonly atMs: number }[] = []
-  /** Times at which a node lost its machine or its power, or its replica was promoted, so its sessions might not resume from its disk. */
+  /** Times at which a node lost its machine or unsynced commits, or its replica was promoted, so its sessions might not resume from its disk. */
   readonly permanentEnds: { readonly nodeId: NodeId; readonly atMs: number }[] = []
   /** Nodes that served clients from a damaged disk. */
   readonly servedDamaged: { readonly nodeId: NodeId; readonly atMs: number }[] = []
@@ -143,6 +145,7 @@ export abstract class Environment {
   readonly mode: SubscriptionMode
   readonly replicationFactor: number
   readonly inSyncPolicy: InSyncPolicy
+  readonly storageSync: 'always' | 'batch'
   readonly deletesReplicas: boolean
   readonly queues: readonly QueueOptions[]
   readonly users: WorldOptions['users']
@@ -179,6 +182,7 @@ export abstract class Environment {
     mode,
     replicationFactor = 1,
     inSyncReplicasMin,
+    storageSync = 'always',
     deletesReplicas = false,
     queues = [],
     users,
@@ -200,6 +204,7 @@ export abstract class Environment {
     this.cluster = cluster
     this.replicationFactor = replicationFactor
     this.inSyncPolicy = inSyncPolicyOf(replicationFactor, inSyncReplicasMin)
+    this.storageSync = storageSync
     this.deletesReplicas = deletesReplicas
     this.queues = queues
     this.users = users

@@ -43,7 +43,7 @@ export class SimNode {
   #replicaDisks: ReplicaDisks
   /** How many times this node has permanently lost its machine and disks. */
   #lostMachines = 0
-  /** Changes with every power cut, like a boot id. */
+  /** Changes with every power cut that may lose commits. */
   #machineRun = ''
   #mounts = 0
   /** Applies until the next broker is launched. */
@@ -343,8 +343,12 @@ export class SimNode {
     )
   }
 
-  /** Ends the process and applies `CrashDisk.cutPower` to the node's disk and its hosted replicas, which may lose committed writes. */
+  /** Ends the process and reboots the machine. With `storage.sync: batch`, the node's disk and its hosted replicas may lose committed writes. */
   cutPower(): void {
+    if (this.#world.storageSync === 'always') {
+      this.crash('power cut')
+      return this.remount()
+    }
     this.#disk.cutPower()
     this.#replicaDisks.cutPower()
     this.crash('power cut')

@@ -371,9 +371,9 @@ export const configSchema = z.strictObject({
   storage: section({
     sync: z
       .enum(['always', 'batch', 'never'])
-      .default('batch')
+      .default('always')
       .describe(
-        'fsync policy: before each acknowledgement (always), every syncIntervalMs (batch), or left to the operating system (never)',
+        'fsync policy: before each acknowledgement, with group commit (always); every syncIntervalMs, so that a power failure can lose acknowledged writes (batch); or left to the operating system (never)',
       ),
     syncIntervalMs: milliseconds.default(100).describe('interval between fsyncs with sync: batch'),
     scrubBytesPerSecond: integer(0, 2 ** 40)

@@ -25,12 +25,15 @@ import { WriteCoalescer } from './write-coalescer.ts'
  */
 export type SyncMode = 'always' | 'batch' | 'never'
 
-export interface LevelStoreOptions extends SalvageOptions {
-  /** A dedicated directory, created if missing. Only one process can open it at a time. */
-  readonly dir: string
+export interface SyncOptions {
   readonly sync: SyncMode
   /** Mode `batch` only: maximum ms (> 0) from a write until its fsync is due. A write in progress or a snapshot delays the fsync. */
   readonly syncIntervalMs: number
+}
+
+export interface LevelStoreOptions extends SalvageOptions, SyncOptions {
+  /** A dedicated directory, created if missing. Only one process can open it at a time. */
+  readonly dir: string
   /** If set, the store releases the disk space of deleted rows in the background. */
   readonly reclaim?: ReclaimOptions | undefined
 }

@@ -63,7 +63,10 @@ export async function startWorkers(
     closers.push(() => runtime.remove())
     let socket = coordinationSocket
     if (coordination.store === 'embedded' && socket === undefined) {
-      const hosted = await serveCoordination(await openWorkersCoordination(node.dataDir, clock), runtime)
+      const hosted = await serveCoordination(
+        await openWorkersCoordination(node.dataDir, clock, config.storage),
+        runtime,
+      )
       closers.push(() => hosted.close())
       socket = hosted.socket
     }

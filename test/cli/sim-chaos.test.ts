@@ -93,6 +93,7 @@ describe('the options of a simulated run', () => {
     'shared-index': false,
     'dedicated-index-worker': false,
     'power-cuts': false,
+    'storage-sync': 'always',
     'machine-faults': false,
     misconfigured: false,
     'disk-faults': undefined,

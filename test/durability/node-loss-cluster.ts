@@ -16,6 +16,7 @@ interface Boot {
   readonly leaseTtlMs?: number
   readonly env?: NodeJS.ProcessEnv
   readonly auth?: object
+  readonly storage?: object
   readonly mesh?: { readonly host: string; readonly port: number; readonly announce: readonly string[] }
 }
 
@@ -40,7 +41,7 @@ export function nodeLossCluster() {
 
   async function boot(
     id: string,
-    { zone, heapMib, workers, leaseTtlMs = 3000, mesh, auth, env, ...sessions }: Boot = {},
+    { zone, heapMib, workers, leaseTtlMs = 3000, mesh, auth, storage, env, ...sessions }: Boot = {},
   ): Promise<void> {
     const home = join(directory, id)
     await mkdir(home, { recursive: true })
@@ -57,7 +58,14 @@ export function nodeLossCluster() {
       id,
       await BrokerProcess.start(
         home,
-        { node, coordination, sessions, ...(mesh && { mesh }), ...(auth && { auth }) },
+        {
+          node,
+          coordination,
+          sessions,
+          ...(mesh && { mesh }),
+          ...(auth && { auth }),
+          ...(storage && { storage }),
+        },
         heap,
         env,
       ),

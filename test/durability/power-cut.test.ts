@@ -4,10 +4,10 @@ import { appendFile, cp, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { nodeLossCluster, connected } from './node-loss-cluster.ts'
 
-describe('A broker that restarts after a power loss, before failover begins', function () {
+describe('A broker with storage.sync: batch that restarts after a power loss, before failover begins', function () {
   this.timeout(120_000)
   const { brokers, boot, connect, dataDir } = nodeLossCluster()
-  const settings = { failoverAfterMs: 600_000, inSyncReplicasMin: 2 }
+  const settings = { failoverAfterMs: 600_000, inSyncReplicasMin: 2, storage: { sync: 'batch' } }
 
   it('recovers from its replica the acknowledged messages that its own disk lost', async function () {
     if (process.platform !== 'linux') this.skip()

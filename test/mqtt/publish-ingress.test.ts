@@ -215,7 +215,7 @@ describe('PublishIngress', function () {
     watcher.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: '#', qos: 0 }] })
     for (const username of ['allowed', 'revoked'])
       await connect(cluster, failing, { username, will: { topic: username, payload: 'offline', qos: 1 } })
-    cluster.world.nodes[1]?.cutPower()
+    cluster.world.nodes[1]?.loseMachine()
     survivor.mqtt.setAccess({ rules: rulesOf((_, username) => username === 'allowed') })
     await cluster.pass(40)
     const topics = watcher.of('publish').map(({ topic }) => topic)

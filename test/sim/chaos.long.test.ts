@@ -26,6 +26,8 @@ const plans: Record<string, Partial<ChaosPlan>> = {
   'clients that stay on one node': { isRoaming: false },
   'clients that roam between nodes': {},
   'operator actions': operated,
+  'storage.sync: batch': { ...operated, hasQueues: true, storageSync: 'batch' },
+  'power cuts without replication': { replicationFactor: 1 },
   'durable queues': { hasQueues: true },
   'operator actions and durable queues': { ...operated, hasQueues: true },
   'a replication factor of 2': { ...operated, replicationFactor: 2 },

@@ -53,9 +53,13 @@ export const runOptions = {
     'add mostly offline devices, whose sessions a node loads and verifies while it already serves',
   ),
   users: toggle('add users and tenants, whose access an operator revokes and restores'),
-  'power-cuts': toggle(
-    'add power cuts, which lose the latest writes of a machine; needs --replication-factor 2 or 3',
-  ),
+  'power-cuts': toggle('add power cuts of one machine, and of all machines at once'),
+  'storage-sync': {
+    type: 'string',
+    choices: ['always', 'batch'],
+    default: 'always',
+    describe: 'storage.sync; with batch, a power cut hits one machine and loses its latest commits',
+  },
   'machine-faults': toggle(
     'add damaged, outdated and full disks, cloned machines and pauses of the whole cluster',
   ),
@@ -78,8 +82,10 @@ export function runOf(argv: InferredOptionTypes<typeof runOptions>): Omit<ChaosO
   const inSyncReplicasMin = argv['in-sync-replicas-min']
   if (minutes !== undefined && hours !== undefined)
     throw new UsageError('--minutes and --hours are mutually exclusive')
-  if (hasPowerCuts && replicationFactor === '1')
-    throw new UsageError('--power-cuts needs --replication-factor 2: only a replica restores the lost writes')
+  if (hasPowerCuts && argv['storage-sync'] === 'batch' && replicationFactor === '1')
+    throw new UsageError(
+      '--power-cuts with --storage-sync batch needs --replication-factor 2: only a replica restores the lost writes',
+    )
   if (argv['disk-faults'] === 'only' && (hasPowerCuts || argv.operator || argv['machine-faults']))
     throw new UsageError(
       '--operator, --power-cuts and --machine-faults add other faults: use --disk-faults mixed',
@@ -115,6 +121,7 @@ export function runOf(argv: InferredOptionTypes<typeof runOptions>): Omit<ChaosO
     hasDedicatedWorkers: argv['dedicated-index-worker'],
     hasUsers: argv.users,
     hasPowerCuts,
+    storageSync: argv['storage-sync'],
     hasMachineFaults: argv['machine-faults'],
     isMisconfigured: argv.misconfigured,
     diskFaults: argv['disk-faults'],

@@ -13,6 +13,11 @@ export interface HostedReplica {
   readonly disk: string
   /** Undefined if the replica's rows may have been altered. */
   readonly position?: StorePosition | undefined
+  /**
+   * The part of `position` that the node's own disk is known to have committed. A disk behind it has lost writes; one that is merely behind
+   * `position` was interrupted in a write, which nobody has acknowledged.
+   */
+  readonly ownerPosition?: StorePosition | undefined
   /** True if the replica's log ended in an incomplete write, and it has not been resynced since. */
   readonly mayLackWrites?: boolean
   /** `Clock.now` when this process last received a replication frame from the replicated node; undefined if it never has. */

@@ -9,7 +9,7 @@ import type { Clock } from '../../../core/ports/clock.ts'
 import type { Random } from '../../../core/ports/random.ts'
 import type { Store, StoreOperation } from '../../../core/ports/storage/store.ts'
 import { rowsUnder } from '../../../core/key-ranges.ts'
-import { LevelStore } from '../../storage/level-store.ts'
+import { LevelStore, type SyncOptions } from '../../storage/level-store.ts'
 import { openSharedCoordination, type SharedCoordination } from './shared-coordination.ts'
 
 const PREFIX = 'coordination/'
@@ -22,25 +22,30 @@ export async function openNodeCoordination(
   dataDir: string,
   store: Store,
   ports: { readonly clock: Clock; readonly random: Random },
+  storage?: SyncOptions,
 ): Promise<SharedCoordination> {
   const dir = join(dataDir, 'coordination')
   if (existsSync(dir)) {
     await moveRecords(store, dir, ports.clock)
-    return await openSharedCoordination(dir)
+    return await openSharedCoordination(dir, storage)
   }
   const coordinationStore = await EmbeddedCoordinationStore.open({ store, ...ports })
   return { coordinationStore, close: () => coordinationStore.close() }
 }
 
 /** Opens the embedded coordination store of a node with workers. No worker may be running. */
-export async function openWorkersCoordination(dataDir: string, clock: Clock): Promise<SharedCoordination> {
+export async function openWorkersCoordination(
+  dataDir: string,
+  clock: Clock,
+  storage?: SyncOptions,
+): Promise<SharedCoordination> {
   const dir = join(dataDir, 'coordination')
   const own = join(dataDir, 'store')
   if (existsSync(own)) {
     const store = await openLevel(own, clock)
     await moveRecords(store, dir, clock).finally(() => store.close())
   }
-  return await openSharedCoordination(dir)
+  return await openSharedCoordination(dir, storage)
 }
 
 /** Moves the coordination records from `from` to `dir`. Safe to interrupt and repeat. */

@@ -27,7 +27,7 @@ export function openCoordination(
   ports: BasePorts,
 ): Promise<OpenedCoordination> {
   return config.coordination.store === 'embedded'
-    ? openNodeCoordination(config.node.dataDir, store, ports)
+    ? openNodeCoordination(config.node.dataDir, store, ports, config.storage)
     : connectEtcd(config, ports)
 }
 

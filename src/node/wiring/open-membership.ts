@@ -37,7 +37,7 @@ export async function openMembership(
   // No other node can join a standalone one, so it needs neither a mesh nor replication.
   const isStandalone = coordinationStore === undefined && config.coordination.store === 'embedded'
   if (coordinationStore === undefined) {
-    const own = await openNodeCoordination(dataDir, journals.store, ports)
+    const own = await openNodeCoordination(dataDir, journals.store, ports, config.storage)
     coordinationStore = own.coordinationStore
     closers.add(() => own.close())
   }

@@ -60,6 +60,7 @@ export async function openStorage({ config, components, ports, closers }: Startu
   if (isTorn) await markIncomplete(dataDir)
   await replicated?.openChangeLog({
     machineRun: await machineRun(config.storage.sync),
+    bootId: boot,
     entriesMax: limits.changeLogEntriesMax,
     keepsPosition: true,
   })

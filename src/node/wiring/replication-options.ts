@@ -3,7 +3,7 @@ import { inSyncPolicyOf } from '../../../core/in-sync-policy.ts'
 import { limits } from '../../../core/limits.ts'
 import type { Random } from '../../../core/ports/random.ts'
 import type { LocalStoreReplication } from '../../storage/replication/local-store-replication.ts'
-import { machineRun } from '../../system/boot-id.ts'
+import { bootId, machineRun } from '../../system/boot-id.ts'
 
 export async function replicationOptions(
   { sessions, storage }: NodeConfig,
@@ -16,6 +16,7 @@ export async function replicationOptions(
     lagMs: sessions.replicaLagMsMax,
     inSyncPolicy: inSyncPolicyOf(sessions.replicationFactor, sessions.inSyncReplicasMin),
     machineRun: await machineRun(storage.sync),
+    bootId: await bootId(),
     changesBytesMax: limits.replicaChangesBytesMax,
     backlogBytesMax: limits.replicaBacklogBytesMax,
   }

@@ -1,6 +1,6 @@
 import { EmbeddedCoordinationStore } from '../../../coordination/embedded/embedded-coordination-store.ts'
 import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
-import { LevelStore } from '../../storage/level-store.ts'
+import { LevelStore, type SyncOptions } from '../../storage/level-store.ts'
 import { SystemClock } from '../../system/system-clock.ts'
 import { SystemRandom } from '../../system/system-random.ts'
 
@@ -14,15 +14,12 @@ export interface SharedCoordination {
 /**
  * Opens an embedded coordination store in `dir`. Rejects with DATA_DIR_LOCKED, DATA_DIR_UNWRITABLE or STORE_CORRUPT.
  */
-export async function openSharedCoordination(dir: string): Promise<SharedCoordination> {
+export async function openSharedCoordination(
+  dir: string,
+  { sync, syncIntervalMs }: SyncOptions = { sync: 'always', syncIntervalMs: 0 },
+): Promise<SharedCoordination> {
   const clock = new SystemClock()
-  const store = await LevelStore.open({
-    dir,
-    sync: 'batch',
-    syncIntervalMs: 100,
-    clock,
-    mayLose: () => false,
-  })
+  const store = await LevelStore.open({ dir, sync, syncIntervalMs, clock, mayLose: () => false })
   try {
     const coordinationStore = await EmbeddedCoordinationStore.open({
       store,

@@ -13,6 +13,8 @@ import { allocate, bodyEnd, hasValidChecksum, seal } from '../record-seal.ts'
 export interface ChangeLogOptions {
   /** Changes when a reboot may have lost committed writes; see `ReplicaOptions.machineRun`. */
   readonly machineRun: string
+  /** See `ReplicaOptions.bootId`. */
+  readonly bootId?: string | undefined
   readonly entriesMax: number
 }
 
@@ -69,7 +71,7 @@ export class ChangeLog {
   static async load(
     store: Pick<Store, 'page'>,
     { previous = '', current }: StoreOpenings,
-    { machineRun, entriesMax }: ChangeLogOptions,
+    { machineRun, bootId = machineRun, entriesMax }: ChangeLogOptions,
   ): Promise<ChangeLog> {
     const rows: string[] = []
     const entries: Entry[] = []
@@ -82,7 +84,8 @@ export class ChangeLog {
     entries.sort((a, b) => a.index - b.index)
     const last = entries.at(-1)
     const isComplete =
-      last?.run === runOf(previous, machineRun) &&
+      last !== undefined &&
+      [machineRun, bootId].some(run => last.run === runOf(previous, run)) &&
       entries.length === rows.length &&
       last.index === (entries[0] as Entry).index + entries.length - 1
     const log = new ChangeLog(runOf(current, machineRun), entriesMax, last)

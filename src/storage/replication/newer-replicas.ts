@@ -27,7 +27,7 @@ export class NewerReplicas {
   }
 
   setMembers(members: readonly Member[]): void {
-    for (const { nodeId, position } of this.#context.held()) {
+    for (const { nodeId, ownerPosition: position } of this.#context.held()) {
       const owner = members.find(member => member.nodeId === nodeId)
       if (owner !== undefined && position !== undefined && holdsLostWrites(position, owner))
         this.#begin(nodeId, position)

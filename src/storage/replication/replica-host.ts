@@ -64,9 +64,9 @@ export class ReplicaHost {
   held(): readonly HostedReplica[] {
     const { clock } = this.#context
     const clockChangeMs = Math.max(0, Math.floor(clock.wallNow() - clock.now() - this.#startWallOffsetMs))
-    const replicas = Array.from(this.#open, ([nodeId, { name, disk, position }]) => {
+    const replicas = Array.from(this.#open, ([nodeId, { name, disk, position, ownerPosition }]) => {
       const heard = { heardMs: this.#heardMs.get(nodeId), line: this.#timelines.get(nodeId) }
-      const stored = { name, disk, position, mayLackWrites: this.#torn.has(nodeId) }
+      const stored = { name, disk, position, ownerPosition, mayLackWrites: this.#torn.has(nodeId) }
       return { nodeId, ...stored, ...heard, clockChangeMs, addresses: this.#addresses.get(nodeId) }
     })
     return replicas.filter(({ name }) => name !== '')
@@ -97,11 +97,13 @@ export class ReplicaHost {
     if (this.#isClosed) return true
     const heardMs = this.#context.clock.now()
     this.#heardMs.set(owner.nodeId, heardMs)
+    const replica = this.#open.get(owner.nodeId)
     if (frame.type === 'beat') {
       this.#timelines.set(owner.nodeId, { atMs: frame.lineMs, heardMs })
+      if (frame.written !== undefined)
+        replica?.onOwnerWritten({ incarnation: owner.incarnation, number: frame.written })
       return true
     }
-    const replica = this.#open.get(owner.nodeId)
     if (replica !== undefined) return this.#apply(owner, replica, frame)
     // An owner must first request the replica's state (`ask`), and sends only heartbeats until it has the response.
     if (frame.type !== 'ask') return false
@@ -155,10 +157,7 @@ export class ReplicaHost {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#links.clear()
-    for (const replica of this.#open.values()) {
-      replica.unlinked()
-      await replica.store.close()
-    }
+    for (const replica of this.#open.values()) await replica.close()
   }
 
   async #openFor(owner: PeerAddress): Promise<void> {

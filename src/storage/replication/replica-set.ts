@@ -50,6 +50,8 @@ interface Slot {
 
 /** Interval between heartbeats to replica hosts, which use them for failure detection. */
 const HEARTBEAT_MS = 1000
+/** An extra heartbeat tells the hosts of a local commit. It waits this long for the next group, to share its socket write. */
+const WRITTEN_NOTICE_MS = 5
 /** A probe deletes this key, which has a replicated prefix and is never put. */
 const PROBE_KEY = 'retained-alive/probe'
 
@@ -72,7 +74,10 @@ export class ReplicaSet implements ReplicationTarget {
   readonly #beats: Timer
   readonly #beganAt: number
   #lastGroup: number
-  #lastGroupAtMs = 0
+  /** The last group that the local disk has committed, and when; 0 before the first. A replica lags only if it is behind that disk. */
+  #written = 0
+  #writtenAtMs = 0
+  #writtenNotice: Timer | undefined
   /** Groups up to `#due` are at least half of `lagMs` old. */
   #due: number
   #mark: number
@@ -89,7 +94,7 @@ export class ReplicaSet implements ReplicationTarget {
 
   /** From construction on, commits wait for replicas. */
   constructor(context: ReplicaSetContext, options: ReplicaSetOptions) {
-    const { store, replicaRecord, transport, clock, timeline } = context
+    const { store, replicaRecord, transport, clock } = context
     this.#context = context
     this.#options = options
     this.#beganAt = this.#lastGroup = this.#due = this.#mark = store.appended
@@ -106,11 +111,15 @@ export class ReplicaSet implements ReplicationTarget {
     transport.onDrain((nodeId, channel) => {
       if (channel === 'copies') this.#feeds.get(nodeId)?.drained()
     })
-    store.replicateTo(this)
-    this.#beats = clock.repeat(HEARTBEAT_MS, () => {
-      const beat = encodeControl({ type: 'beat', lineMs: timeline.now() })
-      for (const feed of this.#feeds.values()) feed.beat(beat)
-    })
+    store.replicateTo(this, clock)
+    this.#beats = clock.repeat(HEARTBEAT_MS, () => this.#beat())
+  }
+
+  #beat(): void {
+    this.#writtenNotice?.cancel()
+    this.#writtenNotice = undefined
+    const beat = encodeControl({ type: 'beat', lineMs: this.#context.timeline.now(), written: this.#written })
+    for (const feed of this.#feeds.values()) feed.beat(beat)
   }
 
   get inSyncHosts(): readonly NodeId[] {
@@ -185,6 +194,7 @@ export class ReplicaSet implements ReplicationTarget {
     this.#up.add(nodeId)
     this.#downSinceMs.delete(nodeId)
     this.#feeds.get(nodeId)?.linkUp()
+    if (this.#feeds.has(nodeId)) this.#beat()
   }
 
   linkDown(nodeId: NodeId): void {
@@ -195,8 +205,9 @@ export class ReplicaSet implements ReplicationTarget {
 
   take({ number, operations }: ChangeGroup): void {
     this.#lastGroup = number
-    this.#noteTime()
     if (this.#feeds.size > 0) {
+      // The hosts store the notice with this group.
+      if (this.#writtenNotice !== undefined) this.#beat()
       const frames = encodeOperations('group', number, operations)
       const group: EncodedGroup = {
         number,
@@ -205,7 +216,14 @@ export class ReplicaSet implements ReplicationTarget {
       }
       for (const feed of this.#feeds.values()) feed.take(group)
     }
+  }
+
+  onWritten(number: number): void {
+    this.#written = number
+    this.#noteTime()
     this.#watchLag()
+    if (this.#feeds.size > 0 && !this.#isStopped)
+      this.#writtenNotice ??= this.#context.clock.schedule(WRITTEN_NOTICE_MS, () => this.#beat())
   }
 
   get confirmed(): number {
@@ -228,15 +246,16 @@ export class ReplicaSet implements ReplicationTarget {
   stop(): void {
     this.#isStopped = true
     this.#beats.cancel()
+    this.#writtenNotice?.cancel()
     this.#lagCheck?.cancel()
   }
 
   #noteTime(): void {
     const nowMs = this.#context.clock.now()
-    this.#lastGroupAtMs = nowMs
+    this.#writtenAtMs = nowMs
     if (nowMs - this.#markedAtMs < this.#options.lagMs / 2) return
     this.#due = this.#mark
-    this.#mark = this.#lastGroup
+    this.#mark = this.#written
     this.#markedAtMs = nowMs
   }
 
@@ -253,7 +272,7 @@ export class ReplicaSet implements ReplicationTarget {
       onConfirmed: (id, state) => this.#onConfirmed(id, state),
     })
     this.#feeds.set(nodeId, feed)
-    if (this.#up.has(nodeId)) feed.linkUp()
+    if (this.#up.has(nodeId)) this.linkUp(nodeId)
   }
 
   #onConfirmed(nodeId: NodeId, state: ReplicaState): void {
@@ -315,11 +334,11 @@ export class ReplicaSet implements ReplicationTarget {
     }
   }
 
-  /** If a group awaits confirmation and no lag check is pending, schedules one for the last group, due in at most `lagMs`. */
+  /** If the last written group awaits confirmation and no lag check is pending, schedules one, due in at most `lagMs`. */
   #watchLag(): void {
-    if (this.#lagCheck !== undefined || this.#isStopped || this.confirmed === Infinity) return
+    if (this.#lagCheck !== undefined || this.#isStopped || this.confirmed >= this.#written) return
     const { clock, store } = this.#context
-    const number = this.#lastGroup
+    const number = this.#written
     const { sinceMs, unlinked } = this.#lagStart()
     const check = (): void => {
       this.#lagCheck = undefined
@@ -335,17 +354,17 @@ export class ReplicaSet implements ReplicationTarget {
     })
   }
 
-  /** Returns the time from which the lag of the last group counts. If that is when a link failed, it applies only to the host `unlinked`. */
+  /** Returns the time from which the lag of the last written group counts. If that is when a link failed, it applies only to the host `unlinked`. */
   #lagStart(): { readonly sinceMs: number; readonly unlinked?: NodeId } {
     const nowMs = this.#context.clock.now()
     const listed = this.#listed()
-    const awaited = listed.filter(({ name }) => this.#confirmedBy(name) < this.#lastGroup)
+    const awaited = listed.filter(({ name }) => this.#confirmedBy(name) < this.#written)
     const canSpareOne = listed.length > 1 && listed.some(({ nodeId }) => this.#up.has(nodeId))
     const isBlocked = this.#isRequired && (!canSpareOne || this.confirmed < this.#overdue)
     if (isBlocked || awaited.length === 0) return { sinceMs: nowMs }
     // A sole replica gets the whole `lagMs` from now, since removing it leaves the data on one disk.
     let start: { sinceMs: number; unlinked?: NodeId } = {
-      sinceMs: listed.length > 1 ? this.#lastGroupAtMs : nowMs,
+      sinceMs: listed.length > 1 ? this.#writtenAtMs : nowMs,
     }
     for (const { nodeId } of awaited) {
       const sinceMs = this.#downSinceMs.get(nodeId) ?? Infinity

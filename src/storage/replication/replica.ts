@@ -29,6 +29,8 @@ interface StoredState extends ReplicaState {
   readonly run?: string | undefined
   /** The replica's position (see `positionOf`) before `distrust` reset it. */
   readonly was?: string | undefined
+  /** The last group that the owner's disk is known to have committed. Absent for an owner of 0.7.0, which sends only such groups. */
+  readonly written?: number | undefined
 }
 
 interface UncommittedWrite {
@@ -50,6 +52,8 @@ export interface ReplicaOptions {
    * renamed when this value changes.
    */
   readonly machineRun: string
+  /** The current boot. A store that had it as its `machineRun`, under another sync mode, has lost nothing either. */
+  readonly bootId?: string | undefined
   /** Pending resync changes are written early once they reach this size, instead of in one atomic batch when the resync ends. */
   readonly changesBytesMax: number
 }
@@ -74,6 +78,9 @@ export class Replica {
   #parts: StoreOperation[] = []
   #resync: ReplicaResync | undefined
   #link: OwnerLink | undefined
+  /** The latest position that the owner has reported for its own disk. */
+  #ownerDisk: StorePosition | undefined
+  #hasUnsavedState = false
 
   private constructor(store: Store, disk: string, state: StoredState, options: ReplicaOptions) {
     this.store = store
@@ -88,12 +95,12 @@ export class Replica {
     const found = decodeState(await store.get(STATE_KEY))
     const disk = await diskOf(store, options)
     if (found === undefined) return new Replica(store, disk, INCOMPLETE, options)
-    const { machineRun, opening, incarnation, number } = found
-    const isSameBoot = machineRun === options.machineRun
+    const { machineRun, opening, incarnation, number, written } = found
+    const isSameBoot = machineRun === options.machineRun || machineRun === options.bootId
     const isUntouched = isSameBoot && opening !== undefined && opening === store.openings?.previous
     const name = isSameBoot ? found.name : newName(options)
-    const state = { name, incarnation, number, run: isUntouched ? found.run : undefined }
-    if (!isSameBoot || state.run !== undefined) {
+    const state = { name, incarnation, number, written, run: isUntouched ? found.run : undefined }
+    if (machineRun !== options.machineRun || state.run !== undefined) {
       store.append([stateRow(state, store, options)])
       await store.flush()
     }
@@ -109,6 +116,26 @@ export class Replica {
   get position(): StorePosition | undefined {
     const { incarnation, number } = this.#state
     return incarnation === 0 ? undefined : { incarnation, number }
+  }
+
+  /** See `HostedReplica.ownerPosition`. */
+  get ownerPosition(): StorePosition | undefined {
+    const { position } = this
+    return position && { ...position, number: Math.min(position.number, this.#state.written ?? Infinity) }
+  }
+
+  /** Notes how far the owner's disk has committed. That is saved with the next group, because a write of its own would delay one. */
+  onOwnerWritten(position: StorePosition): void {
+    this.#ownerDisk = position
+    if (position.incarnation !== this.#state.incarnation || position.number === this.#state.written) return
+    this.#state = { ...this.#state, written: position.number }
+    this.#hasUnsavedState = true
+  }
+
+  close(): Promise<void> {
+    this.unlinked()
+    if (this.#hasUnsavedState && this.name !== '') this.#write(this.#state, [])
+    return this.store.close()
   }
 
   linked(link: OwnerLink): void {
@@ -184,7 +211,8 @@ export class Replica {
         const name = this.#state.name === '' ? newName(this.#options) : this.#state.name
         // Later write groups may have overtaken this end-of-resync frame, so the replica can already be past its number.
         const number = Math.max(frame.number, resync.lastGroup)
-        this.#write({ name, incarnation, number, run: frame.run }, resync.changes())
+        const written = this.#ownerDisk?.incarnation === incarnation ? this.#ownerDisk.number : undefined
+        this.#write({ name, incarnation, number, written, run: frame.run }, resync.changes())
         this.#recent = new RecentGroups(number)
         resync.close()
         return true
@@ -250,6 +278,7 @@ export class Replica {
 
   #write(state: StoredState, operations: readonly StoreOperation[]): void {
     this.#state = state
+    this.#hasUnsavedState = false
     this.#append([...operations, stateRow(state, this.store, this.#options)], state)
   }
 
@@ -302,9 +331,18 @@ function newName({ random }: ReplicaOptions): string {
 }
 
 function stateRow(state: StoredState, { openings }: Store, { machineRun }: ReplicaOptions): StoreOperation {
-  const { name, incarnation, number, run, was } = state
+  const { name, incarnation, number, written, run, was } = state
   // The stored format calls the incarnation `life`.
-  const fields = { name, life: incarnation, number, run, was, machineRun, opening: openings?.current }
+  const fields = {
+    name,
+    life: incarnation,
+    number,
+    written,
+    run,
+    was,
+    machineRun,
+    opening: openings?.current,
+  }
   const value = Buffer.from(JSON.stringify(fields))
   return { type: 'put', key: STATE_KEY, value }
 }
@@ -315,13 +353,14 @@ function decodeState(
 ): (StoredState & { readonly machineRun: string; readonly opening: unknown }) | undefined {
   const fields = value && tryParseJson(Buffer.from(value).toString())
   if (!isObject(fields)) return undefined
-  const { name, life: incarnation, number, run, was, machineRun, opening } = fields
+  const { name, life: incarnation, number, written, run, was, machineRun, opening } = fields
   const position = { incarnation, number }
   if (typeof name !== 'string' || typeof machineRun !== 'string' || !isStorePosition(position))
     return undefined
   return {
     name,
     ...position,
+    written: typeof written === 'number' ? written : undefined,
     run: typeof run === 'string' ? run : undefined,
     was: typeof was === 'string' ? was : undefined,
     machineRun,

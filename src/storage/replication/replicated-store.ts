@@ -1,3 +1,4 @@
+import type { Clock } from '../../../core/ports/clock.ts'
 import type { Store, StoreOperation, StorePage } from '../../../core/ports/storage/store.ts'
 import { StoreWrapper } from '../sequenced-store.ts'
 import { RETAINED_PREFIX } from '../store-retained-journal.ts'
@@ -15,6 +16,8 @@ export interface ChangeGroup {
 /** Receives groups and reports the replicas' progress. */
 export interface ReplicationTarget {
   take(group: ChangeGroup): void
+  /** Called when the local disk has committed the groups up to this one. */
+  onWritten(number: number): void
   /** Batches above this sequence must wait for a replica's confirmation before they commit; Infinity if no group awaits one. */
   readonly confirmed: number
   /**
@@ -33,21 +36,22 @@ const NO_CHANGE: StoreOperation = { type: 'del', key: 'sequence-marker' }
  * Every write must go through this wrapper, so that its sequences match the underlying store's. Replicas get the last operation
  * on each key, even the delete of a key created in the same group, because a resync may have sent that key in the meantime.
  *
- * A change is passed on only after its local commit. A replica could otherwise get ahead, and after a crash an intact disk would look like
- * an outdated one (PROTOCOL 16.15).
+ * A change is passed on without waiting for its local commit, so that all disks sync at the same time. A replica can therefore be ahead of
+ * the local disk, but only by changes that are not committed (PROTOCOL 16.15).
  */
 export class ReplicatedStore extends StoreWrapper implements Store {
   changeLog: ChangeLog | undefined
   /** Set by `openChangeLog` with `keepsPosition`, which is for a node's own store. */
   position: PositionRecord | undefined
   #target: ReplicationTarget | undefined
+  #clock: Pick<Clock, 'defer'> | undefined
   #gathering: Map<string, StoreOperation> | undefined
   /** Sequence of the last batch before the changes now being gathered. */
   #passed = 0
   /** Sequence of the last batch among those changes. */
   #gathered = 0
-  /** The changes that wait for their local commit, one group per batch. */
-  readonly #held: ChangeGroup[] = []
+  /** The numbers of the groups that were passed on and wait for their local commit. */
+  readonly #unwritten: number[] = []
   #closed: Promise<void> | undefined
 
   /** `store` must not have been appended to yet. */
@@ -81,38 +85,41 @@ export class ReplicatedStore extends StoreWrapper implements Store {
   }
 
   /** Starts replication to `target`; until then, commits wait only for the local disk. Call once. */
-  replicateTo(target: ReplicationTarget): void {
+  replicateTo(target: ReplicationTarget, clock: Pick<Clock, 'defer'>): void {
     this.#target = target
+    this.#clock = clock
   }
 
   /** Advances `committed`. Call whenever `ReplicationTarget.confirmed` may have changed. */
   settle(): void {
     const { committed } = this.store
-    this.#release(committed)
+    this.#reportWritten()
     if (this.#target?.takesGroup === true) this.#passGathered()
     const passed = this.#gathering === undefined ? committed : this.#passed
     const upTo = Math.min(committed, passed, this.#target?.confirmed ?? committed)
     if (upTo > this.committed && !this.hasFailed) this.markCommitted(upTo)
   }
 
-  /** Passes all changes to the target as one group, even those that are not committed locally. */
+  /** Passes all changes to the target as one group, even if an earlier group awaits confirmation. */
   pass(): void {
     // A resync gives the replica the position `appended`, which the disk has not recorded if its last write held only retained messages.
     if (this.position !== undefined && this.#isWritable) this.append([NO_CHANGE])
-    this.#release(this.appended)
     this.#passGathered()
-  }
-
-  #release(upTo: number): void {
-    const count = this.#held.findLastIndex(({ number }) => number <= upTo) + 1
-    for (const changes of this.#held.splice(0, count)) this.#gather(changes)
   }
 
   #passGathered(): void {
     const operations = this.#gathering
     this.#gathering = undefined
     if (operations === undefined) return
+    this.#unwritten.push(this.#gathered)
     this.#target?.take({ number: this.#gathered, operations: [...operations.values()] })
+    this.#reportWritten()
+  }
+
+  #reportWritten(): void {
+    let written: number | undefined
+    while ((this.#unwritten[0] ?? Infinity) <= this.store.committed) written = this.#unwritten.shift()
+    if (written !== undefined) this.#target?.onWritten(written)
   }
 
   /** The underlying local store, whose reads do not wait for replicas. */
@@ -126,17 +133,15 @@ export class ReplicatedStore extends StoreWrapper implements Store {
     const sequence = this.store.append(batch)
     if (this.nextSequence(batch.length) !== sequence) throw new Error('a write bypassed the replicated store')
     if (this.#target === undefined || replicated.length === 0) return sequence
-    this.#held.push({ number: sequence, operations: replicated })
-    return sequence
-  }
-
-  #gather({ number, operations }: ChangeGroup): void {
     if (this.#gathering === undefined) {
       this.#gathering = new Map()
-      this.#passed = number - 1
+      this.#passed = sequence - 1
+      // The local write begins at the end of this turn too.
+      this.#clock?.defer(() => this.settle(), 'flush')
     }
-    this.#gathered = number
-    for (const operation of operations) this.#gathering.set(operation.key, operation)
+    this.#gathered = sequence
+    for (const operation of replicated) this.#gathering.set(operation.key, operation)
+    return sequence
   }
 
   override async get(key: string): Promise<Uint8Array | undefined> {

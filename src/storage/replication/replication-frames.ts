@@ -51,8 +51,8 @@ const controlLayouts = {
   need: struct({ keys: list(text) }),
   /** Ends a resync: the replica is complete once it has the groups up to this number. */
   level: struct({ number: unsigned, run: optional(text) }),
-  /** The owner's heartbeat, with its current `Timeline` time. */
-  beat: struct({ lineMs: finite }),
+  /** The owner's heartbeat, with its current `Timeline` time and the last group that its own disk has committed. */
+  beat: struct({ lineMs: finite, written: optional(unsigned) }),
   /** Requests the rows of a `KeyRange` for the repair of a damaged copy. */
   fetch: struct({
     id: unsigned,

@@ -46,7 +46,9 @@ function modelled(rates: MemberRates, perSecond = RARE): Counts {
 
 /** What a node causes each second, whatever the load: a heartbeat to each replica host, and a clock probe with its reply. */
 const periodicFrames = [
-  ...Array.from({ length: replicasAmong(NODES) }, () => encodeControl({ type: 'beat', lineMs: 0 })),
+  ...Array.from({ length: replicasAmong(NODES) }, () =>
+    encodeControl({ type: 'beat', lineMs: 0, written: 0 }),
+  ),
   encodeRetainedFrame({ type: 'clockProbe', sentAtMs: 0 }),
   encodeRetainedFrame({ type: 'clockReply', sentAtMs: 0, systemMs: 0, confirmed: { wallMs: 0, ageMs: 0 } }),
 ]

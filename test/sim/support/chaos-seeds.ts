@@ -13,6 +13,15 @@ const blocks = [
   { nodes: 3, isRoaming: true, isOperated: true, from: 1, seeds: 8 },
   { nodes: 3, isRoaming: true, hasQueues: true, replicationFactor: 2, from: 1, seeds: 8 },
   { nodes: 3, isRoaming: true, hasPowerCuts: true, replicationFactor: 2, from: 1, seeds: 4 },
+  {
+    nodes: 3,
+    isRoaming: true,
+    hasPowerCuts: true,
+    storageSync: 'batch' as const,
+    replicationFactor: 2,
+    from: 1,
+    seeds: 4,
+  },
   { nodes: 3, isRoaming: true, hasRetained: true, minutes: 2, replicationFactor: 2, from: 1, seeds: 3 },
   { nodes: 3, isRoaming: true, isOperated: true, hasDevices: true, replicationFactor: 2, from: 1, seeds: 4 },
   {
@@ -75,7 +84,8 @@ export function testChaosSeeds(part: 'first' | 'remaining'): void {
     const status = block.hasDeviceStatus === true ? ', with devices that report their status' : ''
     const workers = 'workers' in block ? ', with workers that share a retained index' : ''
     const powerCuts = block.hasPowerCuts === true ? ' and power cuts' : ''
-    it(`of ${block.nodes} nodes keep every invariant with clients that ${block.isRoaming ? 'roam between nodes' : 'stay on one node'}${without}${operated}${queues}${connectors}${retained}${devices}${status}${workers}${disks}${nodeLoss}${powerCuts}`, async function () {
+    const unsynced = 'storageSync' in block ? ' that lose unsynced commits' : ''
+    it(`of ${block.nodes} nodes keep every invariant with clients that ${block.isRoaming ? 'roam between nodes' : 'stay on one node'}${without}${operated}${queues}${connectors}${retained}${devices}${status}${workers}${disks}${nodeLoss}${powerCuts}${unsynced}`, async function () {
       this.timeout(TIMEOUT_MS)
       const plan = {
         minutes: 1,

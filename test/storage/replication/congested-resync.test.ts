@@ -57,12 +57,16 @@ describe('A resync that ends on a congested link', () => {
       },
       fail: reason => assert.fail(reason),
     })
-    store.replicateTo({
-      confirmed: Infinity,
-      takesGroup: true,
-      take: ({ number, operations }) =>
-        feed.take({ number, frames: encodeOperations('group', number, operations), bytes: 0 }),
-    })
+    store.replicateTo(
+      {
+        confirmed: Infinity,
+        takesGroup: true,
+        take: ({ number, operations }) =>
+          feed.take({ number, frames: encodeOperations('group', number, operations), bytes: 0 }),
+        onWritten: () => undefined,
+      },
+      new SystemClock(),
+    )
     feed.linkUp()
     const needed = await compared.promise
 

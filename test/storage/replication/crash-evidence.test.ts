@@ -33,12 +33,18 @@ describe('Replication on LevelDB', () => {
     assert.equal(await restarted().hasTornLog('a'), false)
   })
 
-  describe('keeps a replica from getting ahead of the disk:', () => {
+  describe('tells a replica only of positions that the disk has recorded:', () => {
     let disk: LevelStore
     let store: ReplicatedStore
-    let target: { confirmed: number; takesGroup: boolean; take(group: ChangeGroup): void }
+    let target: {
+      confirmed: number
+      takesGroup: boolean
+      take(group: ChangeGroup): void
+      onWritten(number: number): void
+    }
     /** The number and keys of each group. */
     let groups: (number | string)[][]
+    let written: number[]
 
     async function open(): Promise<void> {
       disk = await openLevelStore(dir)
@@ -49,39 +55,41 @@ describe('Replication on LevelDB', () => {
     beforeEach(async () => {
       await open()
       groups = []
+      written = []
       target = {
         confirmed: Infinity,
         takesGroup: true,
         take: ({ number, operations }) => groups.push([number, ...operations.map(({ key }) => key)]),
+        onWritten: number => written.push(number),
       }
       store.position?.begin(1)
-      store.replicateTo(target)
+      store.replicateTo(target, clock)
       await store.flush()
     })
     afterEach(() => disk.close())
 
-    it('no change is sent while its local write is in progress', async () => {
-      const committedAtSend: number[] = []
-      target.take = () => committedAtSend.push(disk.committed)
-      const sequence = store.append([put('session/a/0')])
-      await store.flush()
-      assert.deepEqual(committedAtSend, [sequence])
-    })
-
-    it('a change waits for its local write, and earlier changes do not wait for it', async () => {
-      target.takesGroup = false
-      const written = store.append([put('session/a/0')])
-      await disk.flush()
+    it('a change is sent before its local commit, and reported as written after it', async () => {
       const pause = await disk.snapshot()
-      const waiting = store.append([put('session/b/0')])
-      target.takesGroup = true
-      store.settle()
+      const sequence = store.append([put('session/a/0')])
       await setImmediate()
-      assert.deepEqual(groups.splice(0), [[written, 'session/a/0']])
-      assert.equal(store.committed, written)
+      assert.deepEqual([groups, written], [[[sequence, 'session/a/0']], []])
+      assert.ok(store.committed < sequence)
       await pause.close()
       await store.flush()
-      assert.deepEqual(groups, [[waiting, 'session/b/0']])
+      assert.deepEqual(written, [sequence])
+    })
+
+    it('a change that is on the disk does not wait for the local write of a later one in its group', async () => {
+      target.takesGroup = false
+      const first = store.append([put('session/a/0')])
+      await disk.flush()
+      const pause = await disk.snapshot()
+      const second = store.append([put('session/b/0')])
+      target.takesGroup = true
+      store.settle()
+      assert.deepEqual([groups, written], [[[second, 'session/a/0', 'session/b/0']], []])
+      assert.equal(store.committed, first)
+      await pause.close()
     })
 
     it('the disk’s position includes a write of retained messages that a group covers', async () => {

@@ -90,14 +90,18 @@ class Pair {
       isRequired: () => false,
       onConfirmed: () => undefined,
     })
-    this.store.replicateTo({
-      confirmed: Infinity,
-      takesGroup: true,
-      take: ({ number, operations }) => {
-        const frames = encodeOperations('group', number, operations)
-        this.feed.take({ number, frames, bytes: frames.reduce((sum, { length }) => sum + length, 0) })
+    this.store.replicateTo(
+      {
+        confirmed: Infinity,
+        takesGroup: true,
+        take: ({ number, operations }) => {
+          const frames = encodeOperations('group', number, operations)
+          this.feed.take({ number, frames, bytes: frames.reduce((sum, { length }) => sum + length, 0) })
+        },
+        onWritten: () => undefined,
       },
-    })
+      { defer: queueMicrotask },
+    )
   }
 
   async link(): Promise<void> {

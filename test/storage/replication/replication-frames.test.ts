@@ -37,7 +37,7 @@ const validFrame: fc.Arbitrary<Uint8Array> = fc.oneof(
   count.map(number => encodeControl({ type: 'level', number })),
   fc.tuple(count, key).map(([number, run]) => encodeControl({ type: 'level', number, run })),
   fc.tuple(count, key).map(([number, run]) => encodeControl({ type: 'resume', number, run })),
-  count.map(lineMs => encodeControl({ type: 'beat', lineMs })),
+  count.map(lineMs => encodeControl({ type: 'beat', lineMs, written: lineMs })),
 )
 
 /** A valid frame with up to four bytes overwritten, sometimes truncated. */
