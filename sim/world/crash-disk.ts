@@ -191,9 +191,13 @@ export class CrashDiskStore extends SequencedStore implements Store {
 
   append(batch: readonly StoreOperation[]): number {
     const sequence = this.nextSequence(batch.length)
-    if (this.#disk.volume.hasAtomicWrites) this.#waiting.push([...batch])
-    else this.#addPending(batch)
-    this.#write()
+    if (!this.#disk.volume.hasAtomicWrites) {
+      this.#addPending(batch)
+      this.#write()
+    } else if (this.#waiting.push([...batch]) === 1) {
+      // As in `LevelStore`, the batches of one event loop turn form one write.
+      this.#clock.defer(() => this.#write(), 'flush')
+    }
     return sequence
   }
 

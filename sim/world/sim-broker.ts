@@ -89,8 +89,11 @@ export class SimBroker {
       promotedReplica,
       replica,
     } = options
-    const lingers = replication !== undefined && promotedReplica === undefined
-    const store = new PacedStore(lingers ? new LingeringStore(options.store, clock) : options.store)
+    const store = new PacedStore(
+      promotedReplica === undefined
+        ? new LingeringStore(options.store, clock, replication !== undefined)
+        : options.store,
+    )
     const { integrity } = options
     const checkpoint = promotedReplica === undefined && {
       disk: integrity.store as CheckpointDisk,

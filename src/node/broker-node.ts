@@ -98,7 +98,10 @@ export class BrokerNode implements NodeStatusSource {
     this.retainedReplication = core.retainedReplication
     this.#routeRecovery = new RouteRecovery({ ...ports, interest: this.interest, mqtt: this.mqtt })
     this.#replicaManager = assembleReplication(ports, options, cluster)
-    this.diskWatchdog = new DiskWatchdog({ ...ports, coordinator: this.coordinator }, this.#replicaManager)
+    this.diskWatchdog = new DiskWatchdog(
+      { ...ports, coordinator: this.coordinator, nodeId: options.nodeId },
+      this.#replicaManager,
+    )
     this.#meshPeers = new MeshPeers({ ...cluster.context, leaseTtlMs: options.coordination.leaseTtlMs })
 
     const isServing = (): boolean => this.#phase === 'serving'

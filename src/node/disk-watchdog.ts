@@ -7,7 +7,9 @@
 import type { Coordinator } from '../../coordination/coordinator.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import { gauge } from '../../core/metric-builders.ts'
+import type { NodeId } from '../../core/ids.ts'
 import type { Timer } from '../../core/ports/clock.ts'
+import { onOtherMachines } from '../../core/ports/membership.ts'
 import type { BrokerPorts } from './broker-ports.ts'
 import type { ReplicaManager } from './replication/replica-manager.ts'
 
@@ -16,6 +18,7 @@ interface DiskWatchdogPorts extends Pick<
   'clock' | 'logger' | 'store' | 'integrity' | 'replication'
 > {
   readonly coordinator: Coordinator
+  readonly nodeId: NodeId
 }
 
 const CHECK_INTERVAL_MS = 1000
@@ -76,8 +79,14 @@ export class DiskWatchdog {
     const { appended, committed } = this.#ports.integrity.store
     if (committed > this.#committed) this.#onProgress(committed)
     else if (appended > committed) this.#onPending()
-    else if (++this.#idleChecks >= IDLE_CHECKS && this.#ports.store.isBacklogged !== true)
-      this.#ports.store.append([{ type: 'del', key: PROBE_KEY }])
+    else if (++this.#idleChecks >= IDLE_CHECKS) this.#probeDisk()
+  }
+
+  /** A probe costs an fsync, which wears flash memory. It is worth that only if another machine can take over. */
+  #probeDisk(): void {
+    const { store, coordinator, nodeId } = this.#ports
+    if (store.isBacklogged !== true && onOtherMachines(coordinator.members, nodeId).length > 0)
+      store.append([{ type: 'del', key: PROBE_KEY }])
   }
 
   #onProgress(committed: number): void {

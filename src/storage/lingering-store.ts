@@ -22,18 +22,21 @@ interface HeldBatch {
 
 /**
  * Delays small writes briefly, so that they share one disk write and one round trip to the replica (PROTOCOL 16.13). A new row that is
- * deleted lazily in that time, such as a message that its subscriber has acknowledged, is never written.
+ * deleted lazily in that time, such as a message that its subscriber has acknowledged, is never written. Lazy changes and deferrable
+ * batches wait longer, so that their fsync seldom delays a write that a response depends on.
  *
  * Invariant: a batch is committed only when it and all earlier ones are committed in the underlying store or cancelled.
  */
 export class LingeringStore extends StoreWrapper implements Store {
   readonly #clock: Clock
-  readonly #policy = new LingerPolicy()
+  readonly #policy: LingerPolicy | undefined
   /** The next write: the last operation on each key. */
   #pending = new Map<string, StoreOperation>()
   #pendingBytes = 0
   /** The batches in `#pending`, oldest first. The key is the batch, or its operation if it has only one. */
   #held = new Map<object, HeldBatch>()
+  /** The sequence of the first deferrable batch in `#pending`, while no batch is held. */
+  #firstDeferred: number | undefined
   /** The scopes of the lazy deletes in `#pending`. */
   #lazyScopes = new Set<string>()
   /** Uncommitted writes, oldest first: the sequence in the underlying store, and the last batch that does not depend on the write. */
@@ -44,8 +47,10 @@ export class LingeringStore extends StoreWrapper implements Store {
   #lazyTimer: Timer | undefined
   #isTurnEndDue = false
 
-  constructor(store: Store, clock: Clock) {
+  /** Without `lingers`, only lazy changes and deferrable batches wait. That suits a store without replicas, whose writes cost less. */
+  constructor(store: Store, clock: Clock, lingers = true) {
     super(store)
+    this.#policy = lingers ? new LingerPolicy() : undefined
     this.#clock = clock
     store.onFailed(error => this.markFailed(error))
     store.onCommitted(upTo => {
@@ -56,12 +61,22 @@ export class LingeringStore extends StoreWrapper implements Store {
 
   append(batch: readonly StoreOperation[]): number {
     const sequence = this.nextSequence(batch.length)
+    const isDeferred = this.#held.size === 0 && batch.every(({ isDeferrable }) => isDeferrable === true)
     const nowMs = this.#isWriting ? 0 : this.#clock.now()
-    if (this.#isWriting || !this.#policy.mayWait(nowMs) || this.#overflows(batch)) {
+    if (this.#isWriting || !(isDeferred || this.#policy?.mayWait(nowMs) === true) || this.#overflows(batch)) {
       this.#write(sequence - 1, batch)
       return sequence
     }
     for (const operation of batch) mergeOperation(this.#pending, operation)
+    if (isDeferred) {
+      this.#firstDeferred ??= sequence
+      this.#writeSoon()
+      return sequence
+    }
+    // Commits are in order, so the deferred batches must now be written as soon as this one, even if it is cancelled.
+    if (this.#firstDeferred !== undefined)
+      this.#held.set({}, { sequence: this.#firstDeferred, sinceMs: nowMs })
+    this.#firstDeferred = undefined
     const id = batch.length === 1 ? (batch[0] as StoreOperation) : batch
     if (!this.#held.has(id)) this.#held.set(id, { sequence, sinceMs: nowMs })
     this.#clock.coalescing?.onDelayedWrite()
@@ -87,7 +102,7 @@ export class LingeringStore extends StoreWrapper implements Store {
       this.#pendingBytes -= earlier.value.length
       // With an earlier delete of the scope pending, the batch still waits for the write, or a crash could bring back only the older row.
       if (this.#lazyScopes.has(scope) || !this.#held.delete(earlier)) return
-      this.#policy.reward()
+      this.#policy?.reward()
       this.#awaitTurnEnd()
     } else {
       this.#lazyScopes.add(scope)
@@ -117,6 +132,7 @@ export class LingeringStore extends StoreWrapper implements Store {
   #reset(): void {
     this.#pending = new Map()
     this.#held = new Map()
+    this.#firstDeferred = undefined
     this.#lazyScopes = new Set()
   }
 
@@ -136,7 +152,7 @@ export class LingeringStore extends StoreWrapper implements Store {
       if (leftMs > 0) {
         this.#lingerTimer = this.#clock.schedule(leftMs, this.#onLingerTimer, 'flush')
       } else {
-        this.#policy.waited(oldest.sinceMs, nowMs)
+        this.#policy?.waited(oldest.sinceMs, nowMs)
         this.#write()
       }
     }
@@ -154,10 +170,14 @@ export class LingeringStore extends StoreWrapper implements Store {
     return this.#held.size === 0 ? undefined : this.#held.values().next().value
   }
 
+  get #firstPending(): number | undefined {
+    return this.#firstDeferred ?? this.#oldestHeld?.sequence
+  }
+
   /** Passes on the pending operations, which cover the batches up to `upTo`, and then `next`. */
   #write(upTo = this.appended, next?: readonly StoreOperation[]): void {
     if (this.hasFailed) return
-    const after = (this.#oldestHeld?.sequence ?? upTo + 1) - 1
+    const after = (this.#firstPending ?? upTo + 1) - 1
     if (this.#pending.size > 0 || this.#held.size > 0) {
       if (this.#pending.size > 0) this.#pass([...this.#pending.values()], after)
       this.#reset()
@@ -179,7 +199,7 @@ export class LingeringStore extends StoreWrapper implements Store {
   }
 
   #commit(): void {
-    const upTo = this.#writes[0]?.after ?? (this.#oldestHeld?.sequence ?? this.appended + 1) - 1
+    const upTo = this.#writes[0]?.after ?? (this.#firstPending ?? this.appended + 1) - 1
     if (upTo > this.committed && !this.hasFailed) this.markCommitted(upTo)
   }
 

@@ -17,9 +17,9 @@ export function storeCleanWillJournal(writer: JournalWriter): CleanWillJournal {
       const record = encodeSession(key, session)
       const value = Buffer.concat([new Uint8Array(SESSION_AT), record, encodeWill(key, will)])
       value.writeUInt32BE(record.length)
-      writer.put(key, value)
+      writer.write([{ type: 'put', key, value, isDeferrable: true }])
     },
-    delete: clientId => void writer.delete(keyOf(clientId)),
+    delete: clientId => void writer.write([{ type: 'del', key: keyOf(clientId), isDeferrable: true }]),
     async clear(onWill) {
       for await (const page of pagesOf(writer.reader, CLEAN_WILLS_PREFIX)) {
         for (const [key, value] of page) {

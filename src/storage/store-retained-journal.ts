@@ -55,7 +55,9 @@ export class StoreRetainedJournal implements RetainedJournal {
     bytes.writeDoubleBE(stamp.origin, 10)
     if (absentBytes !== undefined) bytes.writeUInt32BE(absentBytes, 2 + STAMP_BYTES)
     writePublication(bytes, 2 + headBytes, entry)
-    return this.#writer.put(key, seal(key, bytes), this.#checkpoint?.note(entry))
+    const value = seal(key, bytes)
+    const tag = this.#checkpoint?.note(entry)
+    return this.#writer.write([{ type: 'put', key, value, tag, isDeferrable: entry.qos === 0 }])
   }
 
   delete(topic: string): number {
@@ -106,7 +108,7 @@ export class StoreRetainedJournal implements RetainedJournal {
   }
 
   saveCoverage(coverage: RetainedCoverage): void {
-    this.#writer.write([coverageRow(coverage)])
+    this.#writer.write([{ ...coverageRow(coverage), isDeferrable: true }])
   }
 
   async loadCoverage(): Promise<RetainedCoverage | undefined> {

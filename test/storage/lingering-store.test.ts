@@ -115,6 +115,26 @@ describe('LingeringStore', () => {
     assert.equal(disk.size, 0)
   })
 
+  it('writes a deferrable batch after 50 ms, and commits it only then', async () => {
+    const { clock, disk, store } = await open()
+    const sequence = store.append([{ ...putNew('a'), isDeferrable: true }])
+    await clock.advance(45)
+    assert.deepEqual([disk.has('a'), store.committed], [false, sequence - 1])
+    await clock.advance(10)
+    assert.deepEqual([disk.has('a'), store.committed], [true, sequence])
+  })
+
+  it('does not let a deferrable batch delay a later one, even if that is cancelled', async () => {
+    const { clock, disk, store } = await open()
+    store.append([{ ...putNew('a'), isDeferrable: true }])
+    const sequence = store.append([putNew('b')])
+    store.deleteLazily('b', 'client')
+    await clock.advance(1)
+    assert.equal(store.committed, sequence - 2)
+    await clock.advance(4)
+    assert.deepEqual([[...disk.keys()], store.committed], [['first', 'a'], sequence])
+  })
+
   for (const method of ['flush', 'close'] as const)
     it(`writes lazy deletes on ${method}`, async () => {
       const { clock, disk, store } = await open()

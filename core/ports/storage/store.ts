@@ -12,6 +12,8 @@ export type StoreOperation = (
 ) & {
   /** Not stored. It lets a `WriteTrailer` recognize the operation, because wrappers of a store may renumber its batches. */
   readonly tag?: number | undefined
+  /** No response depends on the operation, so a store may delay it to share the fsync of a later write. Commits stay in order. */
+  readonly isDeferrable?: boolean
 }
 
 /** Returns operations to add to a group commit. `upTo` is the group's last sequence. */

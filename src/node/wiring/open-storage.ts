@@ -64,9 +64,7 @@ export async function openStorage({ config, components, ports, closers }: Startu
     entriesMax: limits.changeLogEntriesMax,
     keepsPosition: true,
   })
-  const store = new PacedStore(
-    replicated === undefined ? integrity.store : new LingeringStore(replicated, clock),
-  )
+  const store = new PacedStore(new LingeringStore(replicated ?? integrity.store, clock, isReplicated))
   closers.add(() => store.close())
   const journals = storeJournals(store, logger, { disk, integrity, secret: ports.random.uint32() })
   return { room, disk, reclaim, integrity, replicated, journals, boot }

@@ -85,7 +85,9 @@ describe('CrashDisk', () => {
       writes.push(`${upTo}: ${operations.map(({ key }) => key).join()}`)
       return []
     })
-    for (const key of ['a', 'b', 'c']) store.append([{ type: 'del', key }])
+    store.append([{ type: 'del', key: 'a' }])
+    await clock.advance(0.1)
+    for (const key of ['b', 'c']) store.append([{ type: 'del', key }])
     assert.deepEqual(writes, ['1: a'])
     await clock.advance(100)
     assert.deepEqual([store.committed, writes], [3, ['1: a', '3: b,c']])
