@@ -12,14 +12,14 @@ for (const hasTail of [true, false])
     const received = (): string[] => world.receivedBy('watcher')
 
     /** The new owner stores no write until the session has sent its queue. A stalled link keeps the migration tail open. */
-    async function migrateAfter(publish: () => Promise<void>): Promise<void> {
+    async function migrateAfter(publish: () => Promise<void>, delayMs = 5000): Promise<void> {
       const apply = mock.method(brokerOf(world.node('node-1')).mqtt.retained, 'apply', () => false)
       await publish()
       if (hasTail) world.conditions.block('node-2', 'node-0')
       watcher.dropConnection(false)
       watcher.connect('node-1')
       await advanceUntil(world, () => watcher.isConnected)
-      await world.clock.advance(hasTail ? 200 : 5000)
+      await world.clock.advance(hasTail ? 200 : delayMs)
       const session = brokerOf(world.node('node-1')).mqtt.sessions.held.get('watcher')
       assert.equal(session?.tails.length, hasTail ? 1 : 0)
       apply.mock.restore()
@@ -52,6 +52,15 @@ for (const hasTail of [true, false])
         await write(1)
         await migrateAfter(() => write(0, isEmpty))
         assert.deepEqual(received(), ['writer-1', isEmpty ? '' : 'writer-2'])
+      })
+
+    if (!hasTail)
+      it('follows an older queued message even if it is more than a minute late', async () => {
+        watcher.dropConnection(false)
+        await world.clock.advance(1000)
+        await write(1)
+        await migrateAfter(() => write(0), 90_000)
+        assert.deepEqual(received(), ['writer-1', 'writer-2'])
       })
 
     it('follows an older queued message if the previous owner has not queued it at QoS 1', async () => {

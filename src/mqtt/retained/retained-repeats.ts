@@ -60,8 +60,8 @@ export class RetainedRepeats implements RepeatPort {
   readonly #outdated = new Map<Recipient, TopicSet>()
   /** By topic, the write that a session has sent last. Kept until its queue has been sent and its migration tails have ended. */
   readonly #lastSent = new Map<Recipient, Map<string, SentWrite>>()
-  /** By topic, the stamp that a migrated session has sent last. The key is `Session.arrival`, which outlasts the tails by a minute. */
-  readonly #sentSinceArrival = new WeakMap<object, Map<string, RetainedStamp>>()
+  /** By topic, the last stamp that a migrated session has sent until a minute after its tails. A newer write can be stored much later. */
+  readonly #sentSinceArrival = new WeakMap<Recipient, Map<string, RetainedStamp>>()
   /** By topic, a write that a session has sent before an older one while this member did not know it. It is repeated once it is stored. */
   readonly #sentEarly = new WeakMap<Recipient, Map<string, RetainedStamp>>()
   /** The sessions that get a topic's stored write once it has been read, and whether each is known to have had it. */
@@ -259,7 +259,7 @@ export class RetainedRepeats implements RepeatPort {
   /** A write that predates a session's arrival is not forwarded to it here. The session may have sent an older one that seemed current. */
   #repeatIfBehind(session: Recipient, write: RetainedEntry): void {
     const { topic, stamp, qos } = write
-    const sinceArrival = session.arrival && this.#sentSinceArrival.get(session.arrival)
+    const sinceArrival = this.#sentSinceArrival.get(session)
     const sent = this.#lastSent.get(session)?.get(topic)?.stamp ?? sinceArrival?.get(topic) ?? stamp
     if (compareStamps(sent, stamp) >= 0 || !this.#stored.hasChangedContent(write)) return
     if (qos === 0 || !this.awaitsCatchUp(session)) this.#postpone(session, topic)
@@ -299,10 +299,10 @@ export class RetainedRepeats implements RepeatPort {
     this.#lastSent.set(session, sent)
   }
 
-  #noteSentSinceArrival({ arrival }: Recipient, { topic, stamp }: RetainedEntry): void {
-    if (arrival === undefined) return
-    const sent = this.#sentSinceArrival.get(arrival) ?? new Map<string, RetainedStamp>()
-    this.#sentSinceArrival.set(arrival, sent.set(topic, stamp))
+  #noteSentSinceArrival(session: Recipient, { topic, stamp }: RetainedEntry): void {
+    if (session.arrival === undefined) return
+    const sent = this.#sentSinceArrival.get(session) ?? new Map<string, RetainedStamp>()
+    this.#sentSinceArrival.set(session, sent.set(topic, stamp))
     evictOldest(sent, SENT_TOPICS_MAX)
   }
 
