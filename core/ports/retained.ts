@@ -219,6 +219,8 @@ export interface RetainedReplica {
 export interface RetainedPayloads {
   /** True if this node should store the topic's payload: always for a small one, by placement for a large one. */
   keepsHere(topic: string, payloadBytes: number): boolean
+  /** True if too few of the topic's holders are reachable, so that this node must store a large payload until they have it. */
+  lacksHolders(topic: string): boolean
   /** Called when an entry is stored here, with or without its payload. Not called for deletions, or for entries restored at startup. */
   changed(entry: RetainedEntry): void
   /** Called when a received entry has been stored without its payload, which belongs on other nodes. `entry` still has the payload. */

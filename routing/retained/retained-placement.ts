@@ -178,6 +178,12 @@ export class RetainedPlacement implements RetainedPayloads {
     return payloadBytes <= this.#options.inlineBytesMax || this.#holders.isHolder(topic)
   }
 
+  lacksHolders(topic: string): boolean {
+    const holders = this.#holders.of(topic)
+    const reachable = holders.filter(nodeId => this.#components.transport.isUp(nodeId))
+    return reachable.length < Math.min(holders.length, HOLDERS_MIN)
+  }
+
   changed(entry: RetainedEntry): void {
     const { topic } = entry
     this.#confirmedBy.delete(topic)

@@ -286,7 +286,7 @@ export class RetainedMessages implements RetainedReplica {
       return false
     }
     const kept = entryOf(entry, stamp)
-    if (isKeptHere || isAbsent(kept)) {
+    if (isKeptHere || isAbsent(kept) || this.#payloads.lacksHolders(topic)) {
       this.#store(kept, mayCache)
     } else {
       this.#store(withoutPayload(kept))
