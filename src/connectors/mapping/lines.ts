@@ -2,12 +2,17 @@
 import { asBuffer } from '../../mqtt/wire/utf8.ts'
 import { literalText, type PayloadTemplate } from '../../rules/pipeline/template.ts'
 
-/** The write endpoints of InfluxDB 3, 2 and 1, each with the nanoseconds per unit for the values of its parameter `precision`. */
-const INFLUX_ENDPOINTS: readonly [path: string, units: Readonly<Record<string, number>>][] = [
-  ['/api/v3/write_lp', { auto: 1, nanosecond: 1, microsecond: 1e3, millisecond: 1e6, second: 1e9 }],
-  ['/api/v2/write', { ns: 1, us: 1e3, ms: 1e6, s: 1e9 }],
-  ['/write', { n: 1, ns: 1, u: 1e3, ms: 1e6, s: 1e9, m: 60e9, h: 3600e9 }],
-]
+/** The write endpoints of InfluxDB 1, 2 and 3. */
+const INFLUX_PATH = /\/(write|api\/v3\/write_lp)$/
+/** Nanoseconds per unit, for the values of the parameter `precision`. Which of them an endpoint takes depends on the server's version. */
+const UNITS_NS = new Map([
+  ...['', 'auto', 'n', 'ns', 'nanosecond'].map(name => [name, 1n] as const),
+  ...['u', 'us', 'microsecond'].map(name => [name, 1000n] as const),
+  ...['ms', 'millisecond'].map(name => [name, 1_000_000n] as const),
+  ...['s', 'second'].map(name => [name, 1_000_000_000n] as const),
+  ['m', 60_000_000_000n],
+  ['h', 3_600_000_000_000n],
+])
 
 /** The grammar of line protocol: a series, fields, and an optional time. */
 const SERIES = String.raw`^ *(?![#{])(?:[^ \\]|\\.)+ +`
@@ -17,21 +22,33 @@ const FIELD = String.raw`${FIELD_KEY}(?:${OPEN_STRING}"|[\w.+-]+)`
 const POINT_WITHOUT_TIME = new RegExp(`${SERIES}(?:${FIELD},)*${FIELD} *$`)
 const POINT_WITH_OPEN_STRING = new RegExp(`${SERIES}(?:${FIELD},)*${FIELD_KEY}${OPEN_STRING}$`)
 
+/** Returns the value of `precision` if the URL is one of InfluxDB. */
+function precisionOf(url: string): string | undefined {
+  const parsed = URL.parse(url)
+  if (parsed === null || !INFLUX_PATH.test(parsed.pathname)) return undefined
+  return parsed.searchParams.get('precision') ?? ''
+}
+
+/** Without the unit, no time could be added to a point, and the points of a batch would overwrite each other. */
+export function precisionFault(url: string): string | undefined {
+  if (UNITS_NS.has(precisionOf(url) ?? '')) return undefined
+  return 'unknown precision; expected ns, us (u for InfluxDB 1.x), ms or s'
+}
+
 export class LineFormat {
-  readonly #isLineProtocol: boolean
-  /** The unit of the receiver's timestamps; undefined if it is unknown. */
-  readonly #unitNs: number | undefined
+  /** The unit of the receiver's timestamps; undefined unless the lines are line protocol. */
+  readonly #unitNs: bigint | undefined
   /** A value in a template must not add lines, and the line breaks in a JSON document do not separate records. */
   readonly #linesMax: number
 
   constructor(url: string, template: PayloadTemplate = '${text}') {
-    const { pathname, searchParams } = new URL(url)
-    const [, units] = INFLUX_ENDPOINTS.find(([path]) => pathname.endsWith(path)) ?? []
-    const precision = searchParams.get('precision')
-    this.#isLineProtocol = units !== undefined
-    this.#unitNs = precision === null ? 1 : units?.[precision]
+    // A definition that an earlier release has stored was not checked.
+    const fault = precisionFault(url)
+    if (fault !== undefined) throw new Error(`url: ${fault}`)
+    const precision = precisionOf(url)
+    this.#unitNs = precision === undefined ? undefined : UNITS_NS.get(precision)
     if (typeof template !== 'string') this.#linesMax = 1
-    else if (this.#isLineProtocol && template.trim() === '${text}') this.#linesMax = Infinity
+    else if (this.#unitNs !== undefined && template.trim() === '${text}') this.#linesMax = Infinity
     else this.#linesMax = linesOf(literalText(template)).length
   }
 
@@ -41,7 +58,8 @@ export class LineFormat {
     const lines = linesOf(asBuffer(payload).toString('latin1'))
     if (lines.length > this.#linesMax || lines.some(line => line.includes('\r')))
       throw new Error('the line contains a line break')
-    const records = this.#isLineProtocol ? lines.map(line => this.#point(line, enqueuedUs)) : lines
+    const unitNs = this.#unitNs
+    const records = unitNs === undefined ? lines : lines.map(line => this.#point(line, enqueuedUs, unitNs))
     return Buffer.from(records.join('\n'), 'latin1')
   }
 
@@ -49,11 +67,11 @@ export class LineFormat {
    * Adds a missing time. InfluxDB would use the time of the request, so the points of one series in a batch would overwrite each other.
    * It also stores the valid points of a batch that it refuses, so each retry would store them again.
    */
-  #point(line: string, enqueuedUs: number): string {
+  #point(line: string, enqueuedUs: number, unitNs: bigint): string {
     if (line.endsWith('\\') || POINT_WITH_OPEN_STRING.test(line))
       throw new Error('the line ends within a string or an escape, so it would run into the next one')
-    if (this.#unitNs === undefined || !POINT_WITHOUT_TIME.test(line)) return line
-    return `${line.trimEnd()} ${(BigInt(enqueuedUs) * 1000n) / BigInt(this.#unitNs)}`
+    if (!POINT_WITHOUT_TIME.test(line)) return line
+    return `${line.trimEnd()} ${(BigInt(enqueuedUs) * 1000n) / unitNs}`
   }
 }
 

@@ -2,6 +2,7 @@ import { z } from 'zod'
 import { expressionKeys } from '../../rules/pipeline/expression-keys.ts'
 import { POSTGRES_URL_FORMAT, postgresUrlFault } from '../../postgres/postgres-url.ts'
 import { tlsFiles, commonKeys, passwordFile, secretFile } from '../types/common-keys.ts'
+import { precisionFault } from '../mapping/lines.ts'
 import { mappingKeys, mappingValues } from '../mapping/mapping.ts'
 import { RECORD_VARIABLES } from '../mapping/source-mapping.ts'
 
@@ -129,31 +130,38 @@ export const postgresSchema = z
     if (message !== undefined) context.addIssue({ code: 'custom', path: ['url'], message })
   })
 
-export const httpSchema = z.strictObject({
-  ...commonKeys,
-  type: z.literal('http'),
-  url: z
-    .url({ protocol: /^https?$/, error: 'expected a URL like https://example.com/messages' })
-    .refine(
-      url => !/^[^/]*\/\/[^/]*@/.test(url),
-      'must not contain credentials; use authorizationFile or secretFile',
-    )
-    .describe('URL that receives the messages in POST requests'),
-  secretFile: secretFile.optional().describe('file with the key that signs requests, as for webhooks'),
-  authorizationFile: secretFile.optional().describe('file with the value of the Authorization header'),
-  tls,
-  headers: headerMap(z.string().regex(HEADER_VALUE, 'expected printable ASCII characters'))
-    .optional()
-    .describe('additional request headers, by name; secrets belong in headerFiles'),
-  headerFiles: headerMap(secretFile).optional().describe('files with the values of request headers, by name'),
-  format: z
-    .enum(['envelope', 'lines', 'message'])
-    .optional()
-    .describe(
-      'lines sends one payload per line, and message one per request (default: envelope, a JSON document)',
-    ),
-  ...mappingKeys,
-})
+export const httpSchema = z
+  .strictObject({
+    ...commonKeys,
+    type: z.literal('http'),
+    url: z
+      .url({ protocol: /^https?$/, error: 'expected a URL like https://example.com/messages' })
+      .refine(
+        url => !/^[^/]*\/\/[^/]*@/.test(url),
+        'must not contain credentials; use authorizationFile or secretFile',
+      )
+      .describe('URL that receives the messages in POST requests'),
+    secretFile: secretFile.optional().describe('file with the key that signs requests, as for webhooks'),
+    authorizationFile: secretFile.optional().describe('file with the value of the Authorization header'),
+    tls,
+    headers: headerMap(z.string().regex(HEADER_VALUE, 'expected printable ASCII characters'))
+      .optional()
+      .describe('additional request headers, by name; secrets belong in headerFiles'),
+    headerFiles: headerMap(secretFile)
+      .optional()
+      .describe('files with the values of request headers, by name'),
+    format: z
+      .enum(['envelope', 'lines', 'message'])
+      .optional()
+      .describe(
+        'lines sends one payload per line, and message one per request (default: envelope, a JSON document)',
+      ),
+    ...mappingKeys,
+  })
+  .superRefine(({ url, format }, context) => {
+    const message = format === 'lines' ? precisionFault(url) : undefined
+    if (message !== undefined) context.addIssue({ code: 'custom', path: ['url'], message })
+  })
 
 export type KafkaSink = z.output<typeof kafkaSchema>
 
