@@ -1,7 +1,8 @@
 /**
  * Records in a queue's declaration how clients use it, which decides what it does at its share of the disk (PROTOCOL 1.17). A queue that
  * has only been read as a stream is a log, and is trimmed. Once it has had a consumer, it never drops a message for lack of space.
- * Neither does a queue that is named in `deadLetters`, which an operator may only inspect as a stream.
+ * Neither does a queue that is meant for consumers, and that an operator may only inspect as a stream: one that is named in `deadLetters`,
+ * or has an option that only consumers use.
  */
 import type { QueueDeclaration } from '../../core/ports/queues.ts'
 import { isDefaultDeadLetters } from '../../core/queues/dead-letter-queue.ts'
@@ -24,13 +25,13 @@ export class QueueUsage {
     const declaration = this.#records.get(name)
     if (declaration === undefined || isDefaultDeadLetters(declaration)) return
     if (!isNews(declaration.usage, usage)) return
-    if (usage === 'streamed' && this.#deadLetterQueues().includes(name)) return
+    if (usage === 'streamed' && this.#workQueues().has(name)) return
     this.#set(declaration, usage)
   }
 
-  /** Call periodically. Repeats failed writes, and stops the trimming of a queue that has been named in `deadLetters`. */
+  /** Call periodically. Repeats failed writes, and stops the trimming of a queue that has become one for consumers. */
   check(): void {
-    for (const name of this.#deadLetterQueues()) {
+    for (const name of this.#workQueues()) {
       const declaration = this.#records.get(name)
       if (declaration?.usage !== undefined && declaration.usage !== 'consumed')
         this.#set(declaration, 'consumed')
@@ -45,8 +46,13 @@ export class QueueUsage {
     this.#store()
   }
 
-  #deadLetterQueues(): string[] {
-    return [...this.#records.all()].flatMap(({ deadLetters }) => deadLetters ?? [])
+  #workQueues(): Set<string> {
+    const names = new Set<string>()
+    for (const { name, deadLetters, ackTopics } of this.#records.all()) {
+      if (deadLetters !== undefined) names.add(deadLetters)
+      if (deadLetters !== undefined || ackTopics === true) names.add(name)
+    }
+    return names
   }
 
   /** Writes the pending usage to the coordination store. */

@@ -205,6 +205,15 @@ describe('backlogs that share the disk', function () {
         assert.deepEqual(await read('consumer', '$queue/q'), acknowledged())
       })
 
+    for (const options of [{ deadLetters: 'dead' }, { ackTopics: true }])
+      it(`is not trimmed for a stream reader before its first consumer if it has ${Object.keys(options).join()}`, async () => {
+        await startQueue(options)
+        await read('inspector', '$stream/q')
+        await publish(40)
+        assert.ok(refusedCount() > 0)
+        assert.deepEqual(await read('later', '$stream/q'), acknowledged())
+      })
+
     it('is not trimmed for a stream reader once it has had a consumer', async () => {
       await startQueue()
       await read('consumer', '$queue/q')
