@@ -37,12 +37,13 @@ export interface ConnectorMessage {
  *   same ordering key wait, and the others are sent.
  *
  * The message is at fault:
- * - `reject`: the destination will never accept it, so it is dead-lettered, or dropped if `deadLetters` is not set.
+ * - `reject`: the destination will never accept it, so it is dead-lettered.
  *
  * Either may be at fault. The message is rejected only if it keeps failing while the destination accepts others:
  * - `refused`: the destination does not take this particular message, as with 0x87 Not authorized, and the connection remains usable. Needs
  *   one verdict per message. Only later messages with the same topic wait.
- * - `failed`: an error that names no message, such as HTTP 500, on a connection that remains usable.
+ * - `failed`: an error that names no message, such as HTTP 500, on a connection that remains usable. In a default dead-letter queue, the
+ *   message is tried again from time to time.
  * - `suspect`: like `failed`, but the sender reopens the destination. A timeout or a rejected promise counts as `suspect`.
  * - `throttled`: like `retry`, until a single message has been throttled for 30 s, and from then on like `failed`.
  */

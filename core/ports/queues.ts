@@ -161,7 +161,8 @@ export interface QueuePause {
   readonly nodeIds: NodeId[]
 }
 
-export type DeadLetterReason = 'rejected' | 'attempts-max' | 'deliveries-max'
+/** `failed`: a connector's destination kept failing without blaming the message, so the connector tries it again later. */
+export type DeadLetterReason = 'rejected' | 'failed' | 'attempts-max' | 'deliveries-max'
 
 export interface DeadLetterOrigin {
   /** The queue that dead-lettered the message. */

@@ -202,7 +202,11 @@ export class BrokerConnectors implements ConnectorControl, Feature {
     if (adapters.isTrial === true || mustWait) this.#partitions.set(name, undefined)
     else if (isDelay(definition))
       this.#partitions.set(name, delay && new DelayScheduler(definition, dispatcher, delay))
-    else this.#partitions.set(name, new RunningConnector(definition, declaration, dispatcher, this.#ports))
+    else
+      this.#partitions.set(
+        name,
+        new RunningConnector(definition, declaration, dispatcher, this.#ports, this.#queues),
+      )
   }
 }
 

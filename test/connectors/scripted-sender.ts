@@ -74,10 +74,10 @@ export class ScriptedSender {
         messageOf: ({ position, publication }) =>
           ({ id: String(position), topic: publication.topic }) as ConnectorMessage,
         requestMore: () => this.#feed(),
-        settle: ({ position }, outcome) => {
+        settle: ({ position }, rejection) => {
           this.#settledCount++
           this.#feed()
-          if (outcome === 'reject') this.rejected.push(position)
+          if (rejection !== undefined) this.rejected.push(position)
         },
       },
       { timeoutMs: TIMEOUT_MS, publishesPerSecond: undefined },

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import type { ConnectorDefinition } from '../../core/ports/queues.ts'
 import { PIPELINED_LIMITS, SINK_LIMITS } from '../../sim/world/sim-destination.ts'
-import type { SendLimits } from '../../core/ports/connectors.ts'
+import type { SendFailure, SendLimits } from '../../core/ports/connectors.ts'
 import { ConnectorStage, out, upTo } from './connector-stage.ts'
 
 const REJECT = { outcome: 'reject', error: 'invalid record' } as const
+const FAILED = { outcome: 'failed', error: 'HTTP 500' } as const
 const RETRY = { outcome: 'retry', error: 'overloaded' } as const
 const SUSPECT = { outcome: 'suspect', error: 'closed by the remote broker' } as const
 
@@ -143,6 +144,74 @@ describe('A connector on one simulated node', function () {
       [stage.received, stage.statusOf('out.dead-letters')?.messages, stage.status.queue.messages],
       [[1, 3], 1, 0],
     )
+  })
+
+  describe('whose destination fails some messages while it accepts others', () => {
+    const failing = new Set<string>()
+    const attempts: string[] = []
+    const letterCount = (name = 'out.dead-letters') => stage.statusOf(name)?.messages
+
+    /** Sends p-1 and p-2, which fail, and then healthy messages until both are dead letters. */
+    async function failTwo(failure: SendFailure, changes = {}, expirySeconds?: number): Promise<void> {
+      await start(SINK_LIMITS, changes)
+      failing.add('p-1').add('p-2')
+      attempts.length = 0
+      stage.destination.respond = batch => {
+        attempts.push(...batch)
+        return batch.some(payload => failing.has(payload)) ? failure : 'accepted'
+      }
+      const publisher = await stage.publisher()
+      for (const topic of ['t/b', 't/c']) publisher.publish(topic, 1, expirySeconds ? { expirySeconds } : {})
+      while (stage.status.queue.deadLetters < 2) await stage.send(1)
+    }
+
+    it('delivers them by itself after the outage, with their ids and topics', async () => {
+      await failTwo(FAILED)
+      await stage.pass(30)
+      assert.deepEqual([letterCount(), stage.status.state], [2, 'connected'])
+      failing.clear()
+      await stage.pass(60)
+      const late = stage.destination.stored.slice(-2)
+      assert.deepEqual(late.map(({ topic, publisher }) => `${topic} ${publisher}`).sort(), ['t/b p', 't/c p'])
+      assert.deepEqual(late.map(({ id }) => id.split('-').at(-1)).sort(), ['1', '2'])
+      assert.deepEqual([letterCount(), stage.status.queue.done], [0, stage.received.length])
+    })
+
+    it('retries a poison message less and less often, without delaying any other', async () => {
+      await failTwo(FAILED)
+      failing.delete('p-2')
+      attempts.length = 0
+      for (let round = 0; round < 30; round++) {
+        await stage.send(1, { topic: 't/b' })
+        assert.equal(stage.status.queue.messages, 0)
+        await stage.pass(5)
+      }
+      const retryCount = attempts.filter(payload => payload === 'p-1').length
+      assert.ok(retryCount >= 2 && retryCount <= 6, `${retryCount} retries`)
+      assert.deepEqual([letterCount(), stage.received.includes(2)], [1, true])
+    })
+
+    it('goes on after the connection has closed during a retry', async () => {
+      await failTwo(FAILED)
+      stage.destination.respond = () => 'lost'
+      await stage.pass(20)
+      stage.destination.respond = () => 'accepted'
+      await stage.send(1)
+      await stage.pass(120)
+      assert.deepEqual([letterCount(), stage.status.queue.messages, stage.status.inflight], [0, 0, 0])
+    })
+
+    for (const [what, ...setup] of [
+      ['are rejected', REJECT],
+      ['have an expiry', FAILED, {}, 3600],
+      ['are in a configured dead-letter queue', FAILED, { deadLetters: 'dead' }],
+    ] as const)
+      it(`leaves them to the operator if they ${what}`, async () => {
+        await failTwo(...(setup as Parameters<typeof failTwo>))
+        failing.clear()
+        await stage.pass(30)
+        assert.equal(letterCount() ?? letterCount('dead'), 2)
+      })
   })
 
   it('dead-letters messages that always make the destination disconnect, but only after a later message is accepted', async () => {

@@ -1,7 +1,12 @@
 /** Runs a connector on one partition that is open on this node, by wiring up the queue, the sender and the driver. */
 import { SENDER_MESSAGES_MAX } from '../../../core/queues/connector-queue.ts'
 import { isBridge } from '../../../core/ports/bridges.ts'
-import type { ConnectorAdapters, ConnectorMessage, DriverContext } from '../../../core/ports/connectors.ts'
+import type {
+  ConnectorAdapters,
+  ConnectorMessage,
+  DriverContext,
+  SendFailure,
+} from '../../../core/ports/connectors.ts'
 import type {
   Delivery,
   QueueConsumer,
@@ -15,6 +20,8 @@ import { isInPartition } from '../../queues/partition/key-order.ts'
 import { publishedExpiryOf } from '../../queues/partition/message-metadata.ts'
 import { QueuedConnectorMessage } from '../../queues/partition/message-origin.ts'
 import type { QueueDispatcher } from '../../queues/partition/queue-dispatcher.ts'
+import type { BrokerQueues } from '../../queues/broker-queues.ts'
+import { DeadLetterRetries } from './dead-letter-retries.ts'
 import { DriverLoader } from './driver-loader.ts'
 import { Sender } from './sender.ts'
 
@@ -37,6 +44,8 @@ export class RunningConnector {
   readonly #broker: NodeContext['broker']
   readonly #consumer: QueueConsumer
   readonly #bridgeId: string
+  /** The first partition retries the dead letters of all. */
+  readonly #retries: DeadLetterRetries | undefined
   #isStopped = false
 
   constructor(
@@ -44,6 +53,7 @@ export class RunningConnector {
     declaration: QueueDeclaration,
     dispatcher: QueueDispatcher,
     ports: ConnectorPorts,
+    queues: BrokerQueues,
   ) {
     this.definition = definition
     this.dispatcher = dispatcher
@@ -76,7 +86,8 @@ export class RunningConnector {
         open: async events => (await this.loader.load()).open(events),
         messageOf: delivery => this.#messageOf(delivery),
         discards: delivery => this.#discards(delivery),
-        settle: (delivery, outcome) => dispatcher.settle(this.#consumer, delivery, outcome),
+        settle: (delivery, rejection) =>
+          dispatcher.settle(this.#consumer, delivery, this.#outcomeOf(delivery, rejection)),
         requestMore: () => dispatcher.flush(),
         redact: text => this.loader.redact(text),
       },
@@ -96,15 +107,36 @@ export class RunningConnector {
     session.wants = publication =>
       this.#exports(publication) && this.loader.driver?.wants?.(publication) !== false
     dispatcher.attach(this.#consumer)
+    if (index === 0) {
+      const tryOnce = (message: Delivery): Promise<boolean> => this.#tryOnce(message)
+      this.#retries = new DeadLetterRetries(
+        { name: definition.name, id: connectorId },
+        { ...context, queues, tryOnce },
+      )
+    }
   }
 
   stop(): void {
+    this.#retries?.stop()
     this.dispatcher.session.wants = undefined
     // While its destination closes, the driver still counts as the owner, so that a bridge can publish its last state.
     this.sender.stop()
     this.#isStopped = true
     this.loader.stop()
     this.dispatcher.detach(this.#consumer)
+  }
+
+  /** A message with an expiry is not retried from the dead-letter queue, because it loses the expiry there. */
+  #outcomeOf({ publication }: Delivery, rejection: SendFailure | undefined): 'done' | 'reject' | 'failed' {
+    if (rejection === undefined) return 'done'
+    const mayRetry = this.definition.deadLetters === undefined && publication.expiresAtMs === undefined
+    return mayRetry && rejection.outcome === 'failed' ? 'failed' : 'reject'
+  }
+
+  async #tryOnce(message: Delivery): Promise<boolean> {
+    const isAccepted = await this.sender.tryOnce(message)
+    if (isAccepted) this.dispatcher.monitor.count('done')
+    return isAccepted
   }
 
   /** Prevents loops. False if the message crossed a link (unless `includeRemote`), would return to Kafka, or must not cross this bridge. */

@@ -45,7 +45,7 @@ export interface Batch {
   readonly sentAtMs: number
   /** The messages in flight when the batch was sent, including its own. */
   readonly load: number
-  /** True for a suspect or a probe. Nothing else is in flight with it. */
+  /** True for a suspect, a probe or a message of `tryOnce`. Nothing else is in flight with it. */
   readonly isIsolated: boolean
   /** Replaces the configured timeout, for a recheck (see `PoisonIsolation`). */
   readonly shortTimeoutMs: number | undefined
@@ -81,6 +81,10 @@ export class SendWindow {
   size = 0
   #bytes = 0
   #sequence = 0
+  /** The message of `tryOnce`. It counts in `size` only while it is in flight. */
+  #trial: { readonly entry: Entry; readonly resolve: (isAccepted: boolean) => void } | undefined
+  /** True if the last batch was a trial, so that waiting messages go next. */
+  #wasTrial = false
 
   constructor(ports: WindowPorts, timeoutMs: number) {
     this.#ports = ports
@@ -114,17 +118,19 @@ export class SendWindow {
   }
 
   add(delivery: Delivery): void {
-    const entry = {
-      delivery,
-      sequence: this.#sequence++,
-      bytes: queuedBytes(delivery.publication),
-      batchMax: Infinity,
-      wasHeld: false,
-    }
+    const entry = this.#entryOf(delivery)
     this.size++
     this.#bytes += entry.bytes
     // Holding the message at once leaves room for messages of other keys, which may be far back in the queue.
     if (this.#waiting.length > 0 || !this.#capture(entry)) this.#waiting.push(entry)
+  }
+
+  /**
+   * Sends a message from outside the queue alone, between two batches, and resolves to true if it is accepted. It is not retried, and never
+   * becomes a suspect. Await the result before the next call.
+   */
+  tryOnce(delivery: Delivery): Promise<boolean> {
+    return new Promise(resolve => (this.#trial = { entry: this.#entryOf(delivery), resolve }))
   }
 
   /** Removes the messages that `discards` applies to, except those in flight. */
@@ -143,6 +149,12 @@ export class SendWindow {
     // Until something is accepted, retries would only keep the messages behind them from being tried.
     if (nowMs >= this.#releaseAtMs && (this.#hasAccepted || this.#waiting.length === 0)) this.#releaseHeld()
     const retry = this.#isolation.nextRetry()
+    const mayTry =
+      retry === undefined && this.inFlightCount === 0 && (!this.#wasTrial || this.#waiting.length === 0)
+    if (this.#trial !== undefined && mayTry && this.#ports.takeToken()) {
+      this.size++
+      return this.#start([this.#trial.entry], nowMs, true)
+    }
     const due = retry !== undefined && retry.atMs <= nowMs ? retry : undefined
     if (due?.isFirst !== true) {
       const entries = this.#takeWaiting(limits)
@@ -168,6 +180,8 @@ export class SendWindow {
     this.#inFlight = this.#inFlight.filter(other => other !== batch)
     this.inFlightCount -= entries.length
     const reaction: Reaction = { hasAccepted: false, failure: undefined, pause: 'none', mustReconnect: false }
+    if (this.#wasTrial)
+      return this.#finishTrial(isPerMessage(result) ? (result[0] as SendVerdict) : result, reaction)
     const isBisected = typeof result === 'object' && !isPerMessage(result) && result.outcome === 'reject'
     if (isBisected && entries.length > 1) {
       this.#split(entries, 2)
@@ -197,7 +211,8 @@ export class SendWindow {
 
   /** Requeues all messages in flight, after the connection has closed. */
   rewind(): void {
-    this.#requeue(this.#inFlight.flatMap(({ entries }) => entries))
+    if (this.#wasTrial && this.inFlightCount > 0) this.#endTrial(false)
+    else this.#requeue(this.#inFlight.flatMap(({ entries }) => entries))
     this.#inFlight = []
     this.inFlightCount = 0
   }
@@ -206,6 +221,24 @@ export class SendWindow {
   noteDisconnect(wasConnected: boolean): void {
     if (wasConnected) this.#isolation.cancelProbe()
     else this.#isolation.unreachable()
+  }
+
+  #entryOf(delivery: Delivery): Entry {
+    const bytes = queuedBytes(delivery.publication)
+    return { delivery, sequence: this.#sequence++, bytes, batchMax: Infinity, wasHeld: false }
+  }
+
+  /** The failure of a trial concerns other messages only if the destination asks for a pause, or must be reopened. */
+  #finishTrial(verdict: SendVerdict, reaction: Reaction): Reaction {
+    this.#endTrial(typeof verdict === 'string')
+    if (typeof verdict === 'string' || !['suspect', 'throttled'].includes(verdict.outcome)) return reaction
+    return { ...reaction, failure: verdict, pause: 'brief', mustReconnect: verdict.outcome === 'suspect' }
+  }
+
+  #endTrial(isAccepted: boolean): void {
+    this.size--
+    this.#trial?.resolve(isAccepted)
+    this.#trial = undefined
   }
 
   #takeWaiting(limits: SendLimits): Entry[] {
@@ -235,6 +268,7 @@ export class SendWindow {
 
   #start(entries: readonly Entry[], sentAtMs: number, isIsolated: boolean, shortTimeoutMs?: number): Batch {
     this.inFlightCount += entries.length
+    this.#wasTrial = entries[0] === this.#trial?.entry
     const batch = { entries, sentAtMs, load: this.inFlightCount, isIsolated, shortTimeoutMs }
     this.#inFlight.push(batch)
     return batch

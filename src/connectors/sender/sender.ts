@@ -38,7 +38,8 @@ export interface SenderPorts extends BasePorts {
   messageOf(delivery: Delivery): ConnectorMessage
   /** Settles a message that must no longer be sent, such as an expired one, and returns true for it. */
   readonly discards: (delivery: Delivery) => boolean
-  settle(delivery: Delivery, outcome: 'done' | 'reject'): void
+  /** `rejection` is the last failure of a message that is not done. */
+  settle(delivery: Delivery, rejection: SendFailure | undefined): void
   /** Asks the queue for messages. Settling a message does that too. */
   requestMore(): void
   /** Redacts secrets and escapes control characters in an error text, for logs and the admin API. */
@@ -120,6 +121,12 @@ export class Sender {
   add(delivery: Delivery): void {
     this.#window.add(delivery)
     this.#schedule()
+  }
+
+  /** See `SendWindow.tryOnce`. */
+  tryOnce(delivery: Delivery): Promise<boolean> {
+    this.#schedule()
+    return this.#window.tryOnce(delivery)
   }
 
   status(): SenderStatus {
@@ -220,7 +227,7 @@ export class Sender {
 
   readonly #settle = (delivery: Delivery, rejection: SendFailure | undefined): void => {
     if (rejection !== undefined) this.#rejectionLog.note(this.#noteError(rejection.error))
-    this.#ports.settle(delivery, rejection === undefined ? 'done' : 'reject')
+    this.#ports.settle(delivery, rejection)
   }
 
   /** Starts a timer that calls `onTimeout` unless the connection is closed first, and returns a function that cancels it. */

@@ -7,7 +7,7 @@ import { defaultDeadLettersOf, webhookSource } from '../../../core/queues/dead-l
 import { isGroupName, publishedTopic, queuePrefix } from '../../../core/queues/queue-names.ts'
 import { packetType } from '../../mqtt/wire/packet-types.ts'
 import { encodeUserProperty, userPropertiesNamed, walkProperties } from '../../mqtt/wire/properties.ts'
-import { metadataOf, publishedExpiryOf } from './message-metadata.ts'
+import { metadataOf, publishedExpiryOf, withMetadata } from './message-metadata.ts'
 
 const SOURCE_PROPERTY = 'dead-letter-source'
 const REASON_PROPERTY = 'dead-letter-reason'
@@ -177,6 +177,20 @@ export function redriveOf(letter: Message, from: SourceQueue, source: string): P
     expiresAtMs: undefined,
     properties: Buffer.concat([properties, target]),
   }
+}
+
+/** Returns a dead letter of the queue `from` as `connector` had stored it, if that connector gave it the reason `failed`. */
+export function failedMessageOf(
+  letter: Delivery,
+  from: string,
+  connector: SourceQueue,
+): Publication | undefined {
+  if (originOf(letter.publication)?.reason !== 'failed') return undefined
+  const returning = parseConnectorOrigin(withoutOrigin(letter.publication), connector.id)
+  if (returning === undefined) return undefined
+  const { origin, properties } = returning
+  const topic = publishedTopic(letter.publication.topic, from)
+  return withMetadata({ ...letter.publication, topic, properties, expiresAtMs: undefined }, { origin })
 }
 
 /** A message from `redriveOf` or `lateMessageOf`, as its target queue receives it. */

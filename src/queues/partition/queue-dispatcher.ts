@@ -130,7 +130,11 @@ export class QueueDispatcher implements SessionClient {
     this.#wake()
   }
 
-  settle(from: QueueConsumer, { queueId, position }: MessageRef, outcome: Outcome | 'expired'): void {
+  settle(
+    from: QueueConsumer,
+    { queueId, position }: MessageRef,
+    outcome: Outcome | 'expired' | 'failed',
+  ): void {
     if (this.#readers.acknowledged(from)) return
     const isOwn = queueId === this.#declaration().id
     const item = isOwn ? this.#items.get(position) : undefined
@@ -341,11 +345,12 @@ export class QueueDispatcher implements SessionClient {
     return metadataOf(publication).deliveries >= deliveriesMax
   }
 
-  #refuse(item: Item, outcome: Outcome): void {
+  #refuse(item: Item, outcome: Outcome | 'failed'): void {
     const { attemptsMax, deadLetters } = this.#declaration()
     this.monitor.count('refused')
     this.#consumers.release(item)
     if (outcome === 'reject') this.#deadLetter(item, 'rejected')
+    else if (outcome === 'failed') this.#deadLetter(item, 'failed')
     else if (deadLetters !== undefined && item.attempt >= attemptsMax) this.#deadLetter(item, 'attempts-max')
     else if (this.#isExhausted(item)) this.#deadLetter(item, 'deliveries-max')
     else {
