@@ -138,6 +138,13 @@ export interface LocalBroker {
   }
 }
 
+/** Reads and replaces `QueueDeclaration.startedTopics`. */
+export interface StartedTopics {
+  get(): readonly string[]
+  /** Writes in the background, and ignores a failure, so call it periodically. */
+  set(topics: readonly string[]): void
+}
+
 export interface DriverContext extends BasePorts {
   readonly nodeId: NodeId
   readonly cluster: string
@@ -145,6 +152,8 @@ export interface DriverContext extends BasePorts {
   readonly connectorId: string
   /** See `QueueDeclaration.formerRemoteFilters`. */
   readonly formerRemoteFilters?: readonly string[] | undefined
+  /** Absent in a connection test. */
+  readonly startedTopics?: StartedTopics
   /** `label` is unique among the connector's partitions, including the old ones during a resize. */
   readonly partition: { readonly index: number; readonly count: number; readonly label: string }
   /** True for `grapevine connectors test`: the driver must not disturb the running connector or use its client id. */

@@ -46,6 +46,8 @@ export interface QueueDeclaration {
   readonly formerRemoteFilters?: readonly string[] | undefined
   /** Absent if no configuration file has defined the queue. */
   readonly fileHistory?: FileHistory | undefined
+  /** The topics that a Kafka source has begun to read, as `CLUSTER/GROUP/TOPIC`. Kafka forgets that when the group's offsets expire. */
+  readonly startedTopics?: readonly string[] | undefined
   /** Number of updates to the options; absent if there were none. */
   readonly revision?: number | undefined
   /** Serial number, unique in the cluster, of the resize that created the current partitions; absent if the queue was never resized. */
@@ -101,6 +103,7 @@ export type QueueOptions = Omit<
   | 'id'
   | 'former'
   | 'formerRemoteFilters'
+  | 'startedTopics'
   | 'revision'
   | 'usage'
   | `resize${string}`

@@ -54,6 +54,7 @@ const fields = objectFormat<QueueDeclaration>({
   connector: 'connector',
   formerRemoteFilters: 'formerRemoteFilters',
   fileHistory: 'fileHistory',
+  startedTopics: 'startedTopics',
   revision: 'revision',
   resizeNumber: 'growth',
   resizeId: 'resizeId',

@@ -24,6 +24,7 @@ import type { BrokerQueues } from '../../queues/broker-queues.ts'
 import { DeadLetterRetries } from './dead-letter-retries.ts'
 import { DriverLoader } from './driver-loader.ts'
 import { Sender } from './sender.ts'
+import { startedTopicsOf } from './started-topics.ts'
 
 /** The parts of a driver's context that are the same for all partitions of a node. */
 export type NodeContext = Omit<
@@ -66,6 +67,7 @@ export class RunningConnector {
       ...ports.context,
       connectorId,
       formerRemoteFilters: declaration.formerRemoteFilters,
+      startedTopics: startedTopicsOf(queues, definition.name, connectorId),
       logger: ports.context.logger.child({ connector: definition.name, partition: label }),
       partition: { index, count, label },
       isTest: false,

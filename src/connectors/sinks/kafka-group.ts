@@ -1,7 +1,7 @@
 /** A source's membership of its consumer group: the partitions that it is assigned, and their committed offsets. */
 import * as kafka from '@platformatic/kafka'
 import type * as kafkaApis from '@platformatic/kafka/apis'
-import type { Logger } from '../../../core/ports/logger.ts'
+import type { DriverContext } from '../../../core/ports/connectors.ts'
 import type { Position } from './kafka-fetch.ts'
 import type { KafkaSourceDefinition } from './sink-schemas.ts'
 
@@ -15,6 +15,7 @@ const TOPIC_ID = /^(?![0-]+$)[\da-f-]{36}$/
 export type KnownTopics = Map<string, string | undefined>
 
 type Subscription = Pick<KafkaSourceDefinition, 'topics' | 'start'>
+type GroupContext = Pick<DriverContext, 'logger' | 'startedTopics'>
 type Commit = kafkaApis.offsetFetchV9.OffsetFetchResponsePartition
 
 export class KafkaGroup {
@@ -23,7 +24,7 @@ export class KafkaGroup {
   readonly #consumer: kafka.Consumer
   readonly #subscription: Subscription
   readonly #known: KnownTopics
-  readonly #logger: Logger
+  readonly #context: GroupContext
   /** The topics' ids and partition counts when this member last asked to join. */
   #layout: string | undefined
   /** The group's generation to which `positions` belongs. */
@@ -35,11 +36,16 @@ export class KafkaGroup {
   #commitPrefix = ''
   readonly #committed = new WeakMap<Position, bigint>()
 
-  constructor(consumer: kafka.Consumer, subscription: Subscription, known: KnownTopics, logger: Logger) {
+  constructor(
+    consumer: kafka.Consumer,
+    subscription: Subscription,
+    known: KnownTopics,
+    context: GroupContext,
+  ) {
     this.#consumer = consumer
     this.#subscription = subscription
     this.#known = known
-    this.#logger = logger
+    this.#context = context
     consumer.topics.trackAll(...subscription.topics)
   }
 
@@ -55,22 +61,37 @@ export class KafkaGroup {
       metadata.topics.values(),
       ({ id, partitionsCount }) => `${id}:${partitionsCount}`,
     ).join()
-    if (layout === this.#layout) return metadata
+    if (layout !== this.#layout) await this.#join(metadata, layout)
+    this.#context.startedTopics?.set(
+      Array.from(metadata.topics.keys(), topic => this.#startKeyOf(metadata, topic)),
+    )
+    return metadata
+  }
+
+  async #join(metadata: kafka.ClusterMetadata, layout: string): Promise<void> {
+    const started = this.#context.startedTopics?.get() ?? []
     this.#generation = undefined
     await this.#consumer.joinGroup({})
     this.#layout = layout
     this.#commitPrefix = `grapevine:${metadata.id}:`
     for (const [topic, { id, partitions }] of metadata.topics) {
       if (!this.#known.has(topic) && this.#subscription.start === 'latest')
-        await this.#commitEnd(topic, [...partitions.keys()])
+        await this.#commitStart(
+          topic,
+          [...partitions.keys()],
+          started.includes(this.#startKeyOf(metadata, topic)),
+        )
       if ((this.#known.get(topic) ?? id) !== id)
-        this.#logger.warn(
+        this.#context.logger.warn(
           'a Kafka topic was deleted with any unread records; reading the new topic of that name from its start',
           { event: 'kafka.topic-recreated', topic },
         )
       this.#known.set(topic, id)
     }
-    return metadata
+  }
+
+  #startKeyOf({ id }: kafka.ClusterMetadata, topic: string): string {
+    return `${id}/${this.#consumer.groupId}/${topic}`
   }
 
   /** Loads the positions of the assigned partitions. Call after `refresh`, while no rebalance is in progress. */
@@ -136,20 +157,34 @@ export class KafkaGroup {
     }
   }
 
-  /** Commits the end of a topic that the group has never read. Otherwise every reconnect before the first commit would skip records. */
-  async #commitEnd(topic: string, partitions: number[]): Promise<void> {
+  /**
+   * Commits the end of a topic that the group has never read. Otherwise every reconnect before the first commit would skip records. If the
+   * source has read the topic before, its offsets have expired, and any record may be unread.
+   */
+  async #commitStart(topic: string, partitions: number[], wasStarted: boolean): Promise<void> {
+    const { logger } = this.#context
     const ends = (await this.#consumer.listOffsets({ topics: [topic] })).get(topic) ?? []
     if ((await this.#readCommits(topic, partitions)).some(({ committedOffset }) => committedOffset >= 0n))
       return
     const oldest = await this.oldestOffsets(topic)
     const count = ends.reduce((sum, end, partition) => sum + Number(end - (oldest[partition] ?? 0n)), 0)
-    if (count > 0)
-      this.#logger.warn(
+    if (wasStarted)
+      logger.warn(
+        'the offsets of a Kafka source have expired or were deleted; reading from the oldest record, which may repeat records',
+        { event: 'kafka.offsets-expired', topic, count },
+      )
+    else if (count > 0)
+      logger.warn(
         'skipping the existing records of a Kafka topic, because the group has no offsets for it and start is latest',
         { event: 'kafka.started-at-latest', topic, count },
       )
     await this.#consumer.commit({
-      offsets: ends.map((offset, partition) => ({ topic, partition, offset, leaderEpoch: -1 })),
+      offsets: (wasStarted ? oldest : ends).map((offset, partition) => ({
+        topic,
+        partition,
+        offset,
+        leaderEpoch: -1,
+      })),
     })
   }
 

@@ -88,7 +88,7 @@ export class KafkaSource implements ConnectorDriver {
         return { ...NO_OUTPUT, close }
       }
       await importer.connected
-      const group = new KafkaGroup(consumer, this.#definition, this.#knownTopics, context.logger)
+      const group = new KafkaGroup(consumer, this.#definition, this.#knownTopics, context)
       await group.refresh()
       const reader = new KafkaReader({ consumer, group, fetchPool, counters: this.imports, context })
       this.#consume({ reader, importer, ended: ending.signal }).catch(lose)

@@ -149,6 +149,26 @@ describe('Kafka source, as its topic changes or a record fails,', function () {
     assert.deepEqual([received, warned('kafka.started-at-latest')[0]?.['count']], [['3'], 2])
   })
 
+  it('reads from the oldest record, despite start: latest, once its offsets have expired', async () => {
+    await startSource()
+    await produce('1', '2')
+    await untilCommitted(2n)
+    // A definition that cannot connect takes the source out of its group, as a long outage would.
+    await node.apply(topic, { ...source(), deadLetters: undefined, brokers: ['127.0.0.1:1'] })
+    await node.until(
+      topic,
+      async () => (await admin.describeGroups({ groups: [topic] })).get(topic)?.members.size === 0,
+    )
+    await admin.deleteGroups({ groups: [topic] })
+    await admin.deleteRecords({ topics: [{ name: topic, partitions: [{ partition: 0, offset: 2n }] }] })
+    await produce('3')
+    await startSource()
+    await produce('4')
+    await untilReceived('4')
+    assert.deepEqual([received, warned('kafka.offsets-expired').length], [['1', '2', '3', '4'], 1])
+    assert.partialDeepStrictEqual(await untilCommitted(4n), { importsDropped: 0 })
+  })
+
   it('counts and logs the records that retention deleted before they were read', async () => {
     await startSource()
     await leaveGroup()
