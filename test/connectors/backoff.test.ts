@@ -27,7 +27,7 @@ describe('A sender whose destination is down for an hour', () => {
         },
         messageOf: () => ({}) as ConnectorMessage,
         requestMore: () => undefined,
-        settle: ({ position }, outcome) => settled.push(`${position} ${outcome}`),
+        settle: ({ position }, rejection) => settled.push(`${position} ${rejection?.error ?? 'done'}`),
       },
       { timeoutMs: 1000, publishesPerSecond: undefined },
     )
