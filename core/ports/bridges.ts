@@ -31,7 +31,7 @@ export interface BridgeDefinition extends RemoteDefinition {
   /** In seconds. */
   readonly sessionExpiryInterval: number
   readonly packetBytesMax?: number | undefined
-  /** True also sends the messages that arrived through another bridge. */
+  /** False skips the messages that arrived through another bridge. */
   readonly relay?: boolean | undefined
   /** Which outbound messages outlast a lost connection; `all` if absent. */
   readonly queueWhileOffline?: 'all' | 'qos1' | 'none' | undefined

@@ -4,7 +4,7 @@ import { connectorQueue, formerRemoteFiltersAfter, hasMapping } from '../../core
 import { isDelay, SECOND_DELAY_CONNECTOR } from '../../core/queues/delay-queue.ts'
 import { errorMessage } from '../../core/errors.ts'
 import { isSameJson } from '../../core/json-value.ts'
-import { isLink, readsRetained, LINK_TO_ITSELF } from '../../core/ports/bridges.ts'
+import { isBridge, isLink, readsRetained, LINK_TO_ITSELF } from '../../core/ports/bridges.ts'
 import type {
   ConnectorAdapters,
   ConnectorControl,
@@ -14,6 +14,7 @@ import type {
 import type { Feature } from '../../core/ports/feature.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type { QueueDeclaration, ConnectorDefinition } from '../../core/ports/queues.ts'
+import { bridgeIdOf } from '../mqtt/bridges/loop-marker.ts'
 import { connectorMetrics } from './connector-metrics.ts'
 import { DelayScheduler, type DelayPorts } from './delay/delay-scheduler.ts'
 import { DriverLoader } from './sender/driver-loader.ts'
@@ -80,6 +81,10 @@ export class BrokerConnectors implements ConnectorControl, Feature {
   /** The connector that takes new delayed messages. If concurrent requests have created several, the others only publish their backlogs. */
   get delayConnector(): string | undefined {
     return this.#queues.declared().find(({ connector }) => isDelay(connector))?.name
+  }
+
+  get bridgeIds(): string[] {
+    return this.#queues.declared().flatMap(({ id, connector }) => (isBridge(connector) ? bridgeIdOf(id) : []))
   }
 
   here(): readonly ConnectorStatus[] {

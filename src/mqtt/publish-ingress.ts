@@ -18,6 +18,7 @@ import { NO_VERSION } from '../../core/retained/limit-usage.ts'
 import { compareStamps } from '../../core/retained/retained-entry.ts'
 import { isReservedTopic, isTooLong, topicNameFault } from '../../core/topic.ts'
 import { isReservedInTenant, tenantOfTopic } from '../../core/directory/tenant-names.ts'
+import { hasReturned } from './bridges/loop-marker.ts'
 import type { AcknowledgementSlot } from './connection/acknowledgement-queue.ts'
 import { delayedHook, DelayedIngress, withTopic, type DelayRequest } from './delayed/delayed-ingress.ts'
 import type { MqttServices } from './mqtt-services.ts'
@@ -56,6 +57,8 @@ export class PublishIngress {
   hook: PublishHook | undefined
   /** True while clients' QoS 1 and 2 messages must stay unread. */
   isPaused = false
+  /** The ids of the cluster's bridges, by which a message that returns through a cycle is recognized. */
+  bridgeIds: readonly string[] = []
   readonly #services: IngressServices
   readonly #space: SpaceAdmission
   readonly #undelayedLog: ClientWarning
@@ -195,6 +198,8 @@ export class PublishIngress {
    * acknowledgement must wait for. A queue, which may be on another node, refuses through `slot.fail` instead.
    */
   publish(origin: PublishOrigin, message: Publication, slot?: AcknowledgementSlot): Refusal | undefined {
+    // The subscribers have had this message before it left the cluster.
+    if (origin.source.message === 'new' && hasReturned(this.bridgeIds, message)) return undefined
     const output = this.#transform(origin, message)
     if (output === undefined) return this.#publishFinal(origin, message, slot)
     return 'reasonCode' in output ? output : this.#publishOutput(origin, message, output, slot)

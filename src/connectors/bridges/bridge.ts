@@ -15,7 +15,9 @@ import { reason } from '../../mqtt/reason-codes.ts'
 import { BridgeImporter } from './bridge-importer.ts'
 import { BridgeNotifier } from './bridge-notifier.ts'
 import { BridgeSubscriptions } from './bridge-subscriptions.ts'
-import { bridgeIdOf, markBridged } from '../../mqtt/bridges/loop-marker.ts'
+import { bridgeIdOf } from '../../mqtt/bridges/loop-marker.ts'
+import { LoopDetector } from './loop-detector.ts'
+import { LoopPrevention } from './loop-prevention.ts'
 import { RemoteBroker, type SessionOptions, type Translation } from './remote-broker.ts'
 import type { RemoteClient, RemoteListener } from './remote-client.ts'
 import { RemoteError } from './remote-error.ts'
@@ -34,12 +36,12 @@ export class Bridge implements ConnectorDriver {
   readonly isObsolete?: (message: ConnectorMessage) => boolean
   readonly #definition: BridgeDefinition
   readonly #context: DriverContext
-  readonly #id: string
   readonly #clientId: string
   readonly #remote: RemoteBroker
   readonly #topics: TopicMap
   readonly #subscriptions: BridgeSubscriptions
   readonly #ledger: RetainedLedger
+  readonly #loops: LoopPrevention
   readonly #resyncScan: RetainedScan
   readonly #notifier: BridgeNotifier | undefined
   /** Cache of `#routeOf`, by local topic. */
@@ -56,13 +58,14 @@ export class Bridge implements ConnectorDriver {
     const { partition, isTest } = context
     this.#definition = definition
     this.#context = context
-    this.#id = bridgeIdOf(context.connectorId)
+    const id = bridgeIdOf(context.connectorId)
     this.#clientId = definition.clientId ?? `grapevine-${context.cluster}-${name}`
     this.#remote = new RemoteBroker(definition, context, dial, definition.preferFirstUrl)
     // A bridge with inbound topics has one partition. Extra ones are left from a resize, and only send their backlog.
     this.#topics = new TopicMap(definition.topics, partition.count === 1 && !isTest)
     this.#subscriptions = new BridgeSubscriptions(this.#topics.inbound, protocolVersion === '5', context)
-    this.#ledger = new RetainedLedger(this.#topics, this.#id, context)
+    this.#ledger = new RetainedLedger(this.#topics, id, context)
+    this.#loops = new LoopPrevention(definition, id, this.#topics, context.clock)
     this.#resyncScan = new RetainedScan(definition, context, { withTombstones: false })
     const bridgeFlag = definition.bridgeFlag && protocolVersion === '3.1.1'
     this.#offers = { bridgeFlag, willRetain: definition.forwardRetain, willQos: 1 }
@@ -70,7 +73,7 @@ export class Bridge implements ConnectorDriver {
       this.isObsolete = message => this.#isObsolete(message)
     if (notifications === undefined || isTest || partition.index > 0) return
     const { topic = bridgeStateTopic(this.#clientId), localOnly = false } = notifications
-    this.#notifier = new BridgeNotifier(topic, localOnly, this.#id, context)
+    this.#notifier = new BridgeNotifier(topic, localOnly, id, context)
   }
 
   get warning(): SenderStatus['lastError'] {
@@ -98,11 +101,13 @@ export class Bridge implements ConnectorDriver {
       subscriptions: this.#subscriptions,
       stateTopic: this.#notifier?.topic,
     })
+    const detector = new LoopDetector(this.#context.clock)
     let primaryChecks: Timer | undefined
     const close = (): void => {
       client?.close()
       importer?.close()
       retained.stop()
+      detector.close()
       primaryChecks?.cancel()
       if (this.#attempt !== attempt) return
       this.#attempt = undefined
@@ -123,11 +128,11 @@ export class Bridge implements ConnectorDriver {
       this.#notifier?.set(true)
       if (this.#definition.preferFirstUrl === true && url !== this.#definition.urls[0])
         primaryChecks = this.#watchPrimary(connected, lose)
-      const destination = this.#remote.destination(
-        client,
-        message => this.#translate(message, retained),
-        (message, verdict) => retained.settled(connected, message, verdict),
-      )
+      const destination = this.#remote.destination(client, {
+        admit: (message, release) => this.#loops.admit(message, detector, release),
+        translate: message => this.#translate(message, retained),
+        onRetained: (message, verdict) => retained.settled(connected, message, verdict),
+      })
       return { ...destination, close }
     } catch (error) {
       close()
@@ -155,7 +160,7 @@ export class Bridge implements ConnectorDriver {
   ): BridgeImporter | undefined {
     if (this.#topics.inbound.length === 0) return undefined
     const propertiesOf = (message: Publication, topic: string): Uint8Array =>
-      this.#mark(message, topic, message.retain)
+      this.#loops.markInbound(message, topic)
     return new BridgeImporter(this.#context, { counters: this.imports, propertiesOf, setPaused, onLost })
   }
 
@@ -248,12 +253,13 @@ export class Bridge implements ConnectorDriver {
       this.#routes.set(message.topic, (route = this.#routeOf(message.topic)))
     }
     if ('outcome' in route) return route
+    if (protocolVersion !== '5' && !this.#offers.bridgeFlag) this.#loops.expectEcho(route.topic, message.payload)
     const retain = forwardRetain && message.retain && this.#ledger.mayRetain(message)
     const isPlain = (message.properties === undefined && !retain) || protocolVersion !== '5'
     if (isPlain && !retain) return route
     const { topic, qos } = route
     if (isPlain) return { topic, qos, retain, properties: route.properties }
-    const marked = this.#mark(message, topic, retain)
+    const marked = this.#loops.markOutbound(message, topic)
     return { topic, qos, retain, properties: message.retain ? withoutResyncMark(marked) : marked }
   }
 
@@ -264,16 +270,7 @@ export class Bridge implements ConnectorDriver {
     const { topic, qos } = mapped
     const fault = topicNameFault(topic, Infinity)
     if (fault !== undefined) return { outcome: 'reject', error: `the remote topic ${fault}` }
-    return {
-      topic,
-      qos,
-      retain: false,
-      properties: this.#mark({ topic, properties: undefined }, topic, false),
-    }
-  }
-
-  /** The bridge records itself in the path only if it needs to: to relay, or to recognize its retained values later. */
-  #mark(message: Pick<Publication, 'topic' | 'properties'>, topic: string, retain: boolean): Uint8Array {
-    return markBridged(message, topic, retain || this.#definition.relay === true ? this.#id : undefined)
+    const properties = this.#loops.markOutbound({ topic: localTopic, properties: undefined }, topic)
+    return { topic, qos, retain: false, properties }
   }
 }

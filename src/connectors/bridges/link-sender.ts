@@ -78,7 +78,7 @@ export class LinkSender implements ConnectorDriver {
     }
     // Retained messages may have expired from the backlog while the link was down, so all are enqueued again.
     if (maxAgeMs !== undefined && !this.#context.isTest) this.#scan.request()
-    return this.#remote.destination(client, translate)
+    return this.#remote.destination(client, { translate })
   }
 
   wants({ topic, retain }: Publication): boolean {

@@ -10,6 +10,7 @@ import type {
 } from '../../../core/ports/connectors.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { describeReason, reason } from '../../mqtt/reason-codes.ts'
+import type { Release } from './loop-detector.ts'
 import { RemoteClient, type RemoteListener, type RemoteOptions } from './remote-client.ts'
 import { RemoteError } from './remote-error.ts'
 
@@ -26,8 +27,13 @@ export type SessionOptions = Omit<
 /** The fields in which a message differs on the remote broker, or why it cannot be sent. */
 export type Translation = Pick<Publication, 'topic' | 'qos' | 'retain' | 'properties'> | SendFailure
 
-/** Receives the verdict for a retained message as soon as it is known, before later packets of the remote broker are handled. */
-type RetainedListener = (message: ConnectorMessage, verdict: SendVerdict) => void
+interface OutboundSteps {
+  /** Calls `release` now or later, in order per topic. */
+  readonly admit?: (message: ConnectorMessage, release: Release) => void
+  readonly translate: (message: ConnectorMessage) => Translation
+  /** Receives the verdict for a retained message as soon as it is known, before later packets of the remote broker are handled. */
+  readonly onRetained?: (message: ConnectorMessage, verdict: SendVerdict) => void
+}
 
 /** CONNACK codes with which a broker may refuse an unknown client id. */
 const IDENTITY_REFUSALS: readonly (number | undefined)[] = [
@@ -93,11 +99,7 @@ export class RemoteBroker {
     }
   }
 
-  destination(
-    client: RemoteClient,
-    translate: (message: ConnectorMessage) => Translation,
-    onRetained?: RetainedListener,
-  ): Destination {
+  destination(client: RemoteClient, { admit, translate, onRetained }: OutboundSteps): Destination {
     const send = (batch: readonly ConnectorMessage[]): Promise<SendVerdict[]> =>
       new Promise(resolve => {
         const nowMs = this.#context.clock.now()
@@ -117,7 +119,7 @@ export class RemoteBroker {
           if (this.retain) onRetained?.(batch[this.index] as ConnectorMessage, verdict)
           settle(this.index, verdict)
         }
-        batch.forEach((message, index) => {
+        const publish = (message: ConnectorMessage, index: number): void => {
           const translation = translate(message)
           if ('outcome' in translation) return settle(index, translation)
           const { topic, qos, retain, properties } = translation
@@ -135,7 +137,15 @@ export class RemoteBroker {
             settle: onResult,
           }
           client.publish(outgoing)
-        })
+        }
+        if (admit === undefined) return batch.forEach(publish)
+        batch.forEach((message, index) =>
+          admit(message, verdict => {
+            if (verdict === undefined) return publish(message, index)
+            if (message.retain) onRetained?.(message, verdict)
+            settle(index, verdict)
+          }),
+        )
       })
     const limits = {
       batchMessagesMax: Math.min(BATCH_MESSAGES_MAX, client.inflightMax),

@@ -130,8 +130,8 @@ export class RetainedLedger {
     return lastBridgeOf(message) === this.#bridgeId
   }
 
-  mayExport(entry: RetainedEntry, relays: boolean): boolean {
-    return mayBridge(this.#bridgeId, relays, entry)
+  mayExport(entry: RetainedEntry, relay: boolean | undefined): boolean {
+    return mayBridge(this.#bridgeId, relay, entry)
   }
 
   isCurrent({ topic, stamp }: ConnectorMessage): boolean {

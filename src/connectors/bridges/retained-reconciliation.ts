@@ -333,7 +333,7 @@ export class RetainedReconciliation {
       if (access.includes('unknown') || (access.includes('denied') && ledger.isOwn(entry))) return false
     }
     if (!ledger.isOwn(entry))
-      return ledger.mayExport(entry, definition.relay === true) && !(isTwoWay && this.#seen.has(topic))
+      return ledger.mayExport(entry, definition.relay) && !(isTwoWay && this.#seen.has(topic))
     if (this.#seen.has(topic)) ledger.lostRemotely.delete(entry)
     else if (ledger.isRemoteStateLost) ledger.lostRemotely.add(entry)
     else if (!ledger.lostRemotely.has(entry)) this.#missing.add(topic)

@@ -148,7 +148,7 @@ export class RunningConnector {
     const message = { topic: publishedTopic(topic, name), properties }
     if (!includeRemote && hasCrossed('link', message)) return false
     if (definition.type === 'kafka') return !hasCrossed('kafka', message)
-    return !isBridge(definition) || mayBridge(this.#bridgeId, definition.relay === true, message)
+    return !isBridge(definition) || mayBridge(this.#bridgeId, definition.relay, message)
   }
 
   /** Settles a message that is expired, no longer queued or no longer exported, and returns true for it. */

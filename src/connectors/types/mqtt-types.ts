@@ -131,7 +131,7 @@ const bridgeSchema = z
     relay: z
       .boolean()
       .optional()
-      .describe('true also sends the messages that arrived through another bridge (default: false)'),
+      .describe('false skips the messages that arrived through another bridge (default: true)'),
     queueWhileOffline: z
       .enum(['all', 'qos1', 'none'])
       .optional()

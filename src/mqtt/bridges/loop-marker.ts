@@ -1,12 +1,13 @@
 /**
- * Marks a message that has crossed a bridge or a link, so that it does not cross another of the same kind.
+ * Marks a message that has crossed a bridge or a link, so that it does not cross another link, or a bridge with `relay: false`.
  * A Kafka source marks its messages too, which only Kafka sinks honour.
  *
  * The marker is a user property such as `grapevine-imported: link 1a2b3c4d`. It holds a hash of the topic, because responders often copy a
  * request's properties into their reply, which must still cross.
  *
- * A bridge with `relay` does send messages that have crossed other bridges. It relies on a second property, the path, such as
- * `grapevine-via: 1a2b3c4d ID ID`: the same hash, and the id of each bridge that has recorded itself, oldest first.
+ * Other bridges rely on a second property, the path, such as `grapevine-via: 1a2b3c4d @PLACE ID @PLACE ID`: the same hash, and the id of
+ * each bridge that the message has crossed, oldest first. The places before an id say where the message was at that bridge; each is a hash
+ * of a broker and a topic. Version 0.7.0 ignores everything but the ids.
  */
 import type { Publication } from '../../../core/publication.ts'
 import { retainedHash } from '../../../core/retained/retained-buckets.ts'
@@ -22,6 +23,10 @@ const NAME = 'grapevine-imported'
 const PATH_NAME = 'grapevine-via'
 /** A message that has crossed this many bridges is not relayed, which bounds the length of its path. */
 const PATH_LENGTH_MAX = 32
+/** A bridge adds its id and at most three other entries. */
+const PATH_ENTRIES_MAX = 4 * PATH_LENGTH_MAX
+/** A path entry for a message that a remote broker has sent back to the bridge that sent it. No bridge relays it. */
+export const ECHO = 'echo'
 const HASH_DIGITS = 8
 const HEX = '0123456789abcdef'
 const TEMPLATES = {
@@ -65,28 +70,45 @@ export function bridgeIdOf(connectorId: string): string {
   return hashOf(connectorId)
 }
 
-/** True if the bridge may send the message without closing a loop. */
-export function mayBridge(bridgeId: string, relays: boolean, message: Message): boolean {
-  if (!relays && hasCrossed('bridge', message)) return false
+/** Returns the path entry for a topic on a broker. A bridge names its own cluster by its id, and the remote broker by its address. */
+export function placeOf(broker: string, topic: string): string {
+  return `@${hashOf(`${broker} ${topic}`)}`
+}
+
+export function hasVisited(place: string, message: Message): boolean {
+  return pathOf(message).includes(place)
+}
+
+/** True if the bridge may send the message without closing a loop. `relay` is the key of its definition. */
+export function mayBridge(bridgeId: string, relay: boolean | undefined, message: Message): boolean {
+  if (relay === false && hasCrossed('bridge', message)) return false
   const path = pathOf(message)
-  return path.length < PATH_LENGTH_MAX && !path.includes(bridgeId)
+  return path.filter(isId).length < PATH_LENGTH_MAX && !path.includes(bridgeId) && !path.includes(ECHO)
+}
+
+/** True if the cluster with these bridges has had the message on the same topic, and a bridge of another cluster has brought it back. */
+export function hasReturned(bridgeIds: readonly string[], message: Message): boolean {
+  if (bridgeIds.length === 0) return false
+  const path = pathOf(message)
+  const lastForeign = path.findLastIndex(entry => isId(entry) && !bridgeIds.includes(entry))
+  if (lastForeign === -1) return false
+  const before = path.slice(0, lastForeign)
+  return bridgeIds.some(id => before.includes(placeOf(id, message.topic)))
 }
 
 export function lastBridgeOf(message: Message): string | undefined {
   return pathOf(message).at(-1)
 }
 
-/** Like `markCrossed` for a bridge. It also carries the message's path over to `topic`, and appends `bridgeId` if that is given. */
-export function markBridged(message: Message, topic: string, bridgeId: string | undefined): Uint8Array {
+/** Like `markCrossed` for a bridge. It also carries the message's path over to `topic`, and appends `entries`, which end with its id. */
+export function markBridged(message: Message, topic: string, ...entries: string[]): Uint8Array {
   const marked = markCrossed('bridge', message, topic)
-  const path = pathOf(message).slice(-PATH_LENGTH_MAX)
-  if (bridgeId !== undefined) path.push(bridgeId)
-  if (path.length === 0) return marked
+  const path = [...pathOf(message).slice(-PATH_ENTRIES_MAX), ...entries]
   return Buffer.concat([withoutUserProperty(PATH_NAME, marked), encodePath(topic, path)])
 }
 
-export function encodePath(topic: string, bridgeIds: readonly string[]): Uint8Array {
-  return encodeUserProperty(PATH_NAME, [hashOf(topic), ...bridgeIds].join(' '))
+export function encodePath(topic: string, entries: readonly string[]): Uint8Array {
+  return encodeUserProperty(PATH_NAME, [hashOf(topic), ...entries].join(' '))
 }
 
 /** Returns the properties with which an imported message may be sent back. */
@@ -98,8 +120,12 @@ function pathOf({ topic, properties }: Message): string[] {
   if (properties === undefined || properties.length < PATH_NAME.length + HASH_DIGITS) return []
   const [value] = userPropertiesNamed(PATH_NAME, properties, packetType.publish)
   if (value === undefined) return []
-  const [hash, ...ids] = value.split(' ')
-  return hash === hashOf(topic) ? ids.filter(id => id.length === HASH_DIGITS) : []
+  const [hash, ...entries] = value.split(' ')
+  return hash === hashOf(topic) ? entries.filter(({ length }) => length <= HASH_DIGITS + 1) : []
+}
+
+function isId(entry: string): boolean {
+  return entry.length === HASH_DIGITS
 }
 
 function hashOf(text: string): string {

@@ -50,6 +50,7 @@ export function assembleFeatures(ports: BrokerPorts, options: BrokerOptions, par
   queues.onKnown(() => {
     forwarder.publishers.setEnabled(connectors.needsPublishers)
     mqtt.ingress.setDelayConnector(connectors.delayConnector)
+    mqtt.ingress.bridgeIds = connectors.bridgeIds
     links.declarationsChanged()
   })
 

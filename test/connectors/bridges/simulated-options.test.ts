@@ -38,8 +38,8 @@ describe('the options of a bridge in a simulated cluster', () => {
   })
 
   describe('relay', () => {
-    for (const relay of [true, undefined])
-      it(`${relay ? 'sends' : 'is needed to send'} the messages that another bridge has imported`, async () => {
+    for (const relay of [true, false])
+      it(`${relay} ${relay ? 'sends' : 'skips'} the messages that another bridge has imported`, async () => {
         await start()
         const field = await regions.add('field')
         await bridge(plant, field, { topics: IN })

@@ -1,0 +1,41 @@
+import { hashText } from '../../../core/interest-hash.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import type { Publication } from '../../../core/publication.ts'
+import { asBuffer } from '../../mqtt/wire/utf8.ts'
+
+/** Identifies a message by the parts that every broker passes on. */
+export function fingerprintOf({ topic, payload }: Pick<Publication, 'topic' | 'payload'>): string {
+  return `${hashText(asBuffer(payload).toString('latin1'))} ${payload.length} ${topic}`
+}
+
+/** Values by fingerprint. Each is forgotten one to three periods after it was set. */
+export class RecentMessages<Value> {
+  readonly #clock: Clock
+  readonly #periodMs: number
+  #current = new Map<string, Value>()
+  #previous = new Map<string, Value>()
+  #sinceMs = 0
+
+  constructor(clock: Clock, periodMs: number) {
+    this.#clock = clock
+    this.#periodMs = periodMs
+  }
+
+  get(fingerprint: string): Value | undefined {
+    this.#rotate()
+    return this.#current.get(fingerprint) ?? this.#previous.get(fingerprint)
+  }
+
+  set(fingerprint: string, value: Value): void {
+    this.#rotate()
+    this.#current.set(fingerprint, value)
+  }
+
+  #rotate(): void {
+    const ageMs = this.#clock.now() - this.#sinceMs
+    if (ageMs < this.#periodMs) return
+    this.#previous = ageMs < 2 * this.#periodMs ? this.#current : new Map<string, Value>()
+    this.#current = new Map()
+    this.#sinceMs += ageMs
+  }
+}
