@@ -130,6 +130,8 @@ export const limits = {
 
   /** Upper bound of `mqtt.packetBytesMax`, so that every publication fits into a peer frame. */
   packetBytesMax: 16 * 1024 * 1024,
+  /** Size of a message from a bridge, a link or Kafka: `packetBytesMax`, and room for the prefix and markers that it gains on its way. */
+  importedPacketBytesMax: 16 * 1024 * 1024 + 128 * 1024,
   /** Size of a frame between brokers; a longer announced length closes the peer stream. */
   peerFrameBytesMax: 17 * 1024 * 1024,
   /** Timeout for an admin request that one node relays to another. */

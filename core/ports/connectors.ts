@@ -125,7 +125,6 @@ export interface ImportCounters {
 export interface LocalBroker {
   readonly options: {
     readonly topicLevelsMax: number
-    readonly packetBytesMax: number
     readonly retainAvailable: boolean
   }
   readonly timeline: Pick<Timeline, 'now'>

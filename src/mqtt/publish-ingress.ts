@@ -6,6 +6,7 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { timeOfWallMs } from '../../core/hybrid-clock.ts'
+import { limits } from '../../core/limits.ts'
 import type { RetainedEntry } from '../../core/ports/retained.ts'
 import type { Acceptance } from '../../core/ports/routing.ts'
 import type { PublishHook } from '../../core/ports/publish-hook.ts'
@@ -110,21 +111,29 @@ export class PublishIngress {
   /** Checks a message that did not arrive as a packet for the faults that decoding would find, then calls `admit`. */
   validate(origin: PublishOrigin, message: Publication): Refusal | undefined {
     if (origin.source.message === 'internal') return undefined
-    const { topicLevelsMax, packetBytesMax, retainAvailable } = this.#services.options
+    const { topicLevelsMax, retainAvailable } = this.#services.options
     const { topic, qos, retain } = message
     const isNew = origin.source.message === 'new'
     const fault = topicNameFault(topic, isNew ? topicLevelsMax : Infinity)
     if (fault !== undefined) return { reasonCode: reason.topicNameInvalid, detail: `the topic ${fault}` }
     if (isNew) {
-      const byteCount = this.#encoder.measure(message, 5, qos)
-      if (byteCount > packetBytesMax) {
-        const detail = `its ${byteCount} bytes exceed mqtt.packetBytesMax (${packetBytesMax})`
-        return { reasonCode: reason.packetTooLarge, detail }
-      }
+      const detail = this.#sizeFaultOf(origin.source, message)
+      if (detail !== undefined) return { reasonCode: reason.packetTooLarge, detail }
       if (retain && !retainAvailable) return refusals.retainUnavailable
     }
     if (declaresUtf8(message) && !isUtf8(message.payload)) return refusals.notUtf8
     return this.admit(origin, topic, qos, retain)
+  }
+
+  #sizeFaultOf({ isImport }: PublishSource, message: Publication): string | undefined {
+    const byteCount = this.#encoder.measure(message, 5, message.qos)
+    if (isImport === true) {
+      const fits = byteCount <= limits.importedPacketBytesMax && message.payload.length <= limits.packetBytesMax
+      return fits ? undefined : `its ${byteCount} bytes exceed the maximum of 16 MiB`
+    }
+    const { packetBytesMax } = this.#services.options
+    if (byteCount <= packetBytesMax) return undefined
+    return `its ${byteCount} bytes exceed mqtt.packetBytesMax (${packetBytesMax})`
   }
 
   /** Checks that the origin may publish to the topic. It takes no message, so that a refused packet is never copied. */

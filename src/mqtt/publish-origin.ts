@@ -24,6 +24,8 @@ export interface PublishSource {
   readonly usesReserve?: true
   /** True if a message does not pass the operator's rules and hook. */
   readonly skipsPipeline?: true
+  /** True if another system has already accepted a message, so `mqtt.packetBytesMax` does not apply to it. */
+  readonly isImport?: true
 }
 
 export const sources = {
@@ -35,8 +37,8 @@ export const sources = {
     retainRefusal: 'acknowledged',
     queueRefusal: 'unretained',
   },
-  bridge: { kind: 'bridge', message: 'new', retainRefusal: 'acknowledged', queueRefusal: 'unretained' },
-  kafka: { kind: 'kafka', message: 'new', retainRefusal: 'acknowledged', queueRefusal: 'unretained' },
+  bridge: { kind: 'bridge', isImport: true, message: 'new', retainRefusal: 'acknowledged', queueRefusal: 'unretained' },
+  kafka: { kind: 'kafka', isImport: true, message: 'new', retainRefusal: 'acknowledged', queueRefusal: 'unretained' },
   embedded: { kind: 'embedded', message: 'new', retainRefusal: 'acknowledged', queueRefusal: 'unretained' },
   /** The `publish` that the hooks are given. Its messages pass the rules, but not `onPublish`. */
   hook: { kind: 'embedded', message: 'new', retainRefusal: 'acknowledged', queueRefusal: 'unretained' },

@@ -120,6 +120,12 @@ describe('rules', () => {
     assert.deepEqual(userPropertiesOf(output.message!.properties), [])
   })
 
+  it('apply to an imported message above mqtt.packetBytesMax', () => {
+    const imported = message({ payload: Buffer.alloc(2 * context.limits.packetBytesMax) })
+    const output = compile({ rewrite: 'b' }).run({ source: { kind: 'bridge' } }, imported) as RuleOutput
+    assert.equal(output.message?.topic, 'b')
+  })
+
   it('keep a rewritten or copied import from returning over its bridge', () => {
     const imported = message({ properties: markBridged(message(), 'a', '0123abcd') })
     const output = compile({ rewrite: 'b' }, { republish: { topic: 'c' } }).run(

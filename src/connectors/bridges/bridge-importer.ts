@@ -13,6 +13,7 @@ import { errorMessage } from '../../../core/errors.ts'
 import { brokerMessage } from '../../mqtt/own-publications.ts'
 import { reason } from '../../mqtt/reason-codes.ts'
 import { refusals } from '../../mqtt/publish-refusals.ts'
+import type { Acknowledge } from './remote-client.ts'
 
 /** Backlog above which QoS 0 messages are dropped. Pausing reads instead would block the remote broker's PUBACKs. */
 const DROP_BYTES = 16 * 1024 * 1024
@@ -85,7 +86,7 @@ export class BridgeImporter {
   }
 
   /** `localTopic` is undefined if no inbound topic matches. */
-  import(message: Publication, localTopic: string | undefined, acknowledge: () => void): void {
+  import(message: Publication, localTopic: string | undefined, acknowledge: Acknowledge): void {
     const { qos } = message
     if (qos === 0 && this.#waitingBytes > DROP_BYTES)
       return this.skip(acknowledge, describe(message, 'too many messages are waiting'))
@@ -114,7 +115,8 @@ export class BridgeImporter {
         else this.#drop(describe(message, 'the local topic is below $SYS; set a localPrefix'))
         // Keep PUBACKs in order [MQTT-4.6.0-2]: the PUBACK of a message dropped just before may not have been sent yet.
         if (qos > 0) await previous
-        acknowledge()
+        // PUBACK cannot carry 0x95 Packet too large.
+        acknowledge(refusal?.reasonCode === reason.packetTooLarge ? reason.implementationSpecificError : undefined)
       },
       (error: unknown) => this.#lose(errorMessage(error)),
     )

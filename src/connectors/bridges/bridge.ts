@@ -15,7 +15,7 @@ import { reason } from '../../mqtt/reason-codes.ts'
 import { BridgeImporter } from './bridge-importer.ts'
 import { BridgeNotifier } from './bridge-notifier.ts'
 import { BridgeSubscriptions } from './bridge-subscriptions.ts'
-import { bridgeIdOf } from '../../mqtt/bridges/loop-marker.ts'
+import { bridgeIdOf, withoutMarkers } from '../../mqtt/bridges/loop-marker.ts'
 import { LoopDetector } from './loop-detector.ts'
 import { LoopPrevention } from './loop-prevention.ts'
 import { RemoteBroker, type SessionOptions, type Translation } from './remote-broker.ts'
@@ -129,8 +129,8 @@ export class Bridge implements ConnectorDriver {
       if (this.#definition.preferFirstUrl === true && url !== this.#definition.urls[0])
         primaryChecks = this.#watchPrimary(connected, lose)
       const destination = this.#remote.destination(client, {
-        admit: (message, release) => this.#loops.admit(message, detector, release),
-        translate: message => this.#translate(message, retained),
+        admit: (message, release) => this.#loops.admit(message, connected.packetBytesMax, detector, release),
+        translate: message => this.#translate(message, retained, connected.packetBytesMax),
         onRetained: (message, verdict) => retained.settled(connected, message, verdict),
       })
       return { ...destination, close }
@@ -244,7 +244,7 @@ export class Bridge implements ConnectorDriver {
     return message.qos === 0 || this.#topics.toRemote(message.topic)?.qos === 0
   }
 
-  #translate(message: ConnectorMessage, retained: RetainedReconciliation): Translation {
+  #translate(message: ConnectorMessage, retained: RetainedReconciliation, packetBytesMax: number): Translation {
     const { protocolVersion, forwardRetain } = this.#definition
     retained.sending(message)
     let route = this.#routes.get(message.topic)
@@ -255,12 +255,14 @@ export class Bridge implements ConnectorDriver {
     if ('outcome' in route) return route
     if (protocolVersion !== '5' && !this.#offers.bridgeFlag) this.#loops.expectEcho(route.topic, message.payload)
     const retain = forwardRetain && message.retain && this.#ledger.mayRetain(message)
-    const isPlain = (message.properties === undefined && !retain) || protocolVersion !== '5'
+    const isMarked = this.#loops.hasRoomForMarkers(message, packetBytesMax)
+    const isPlain = (message.properties === undefined && isMarked) || protocolVersion !== '5'
     if (isPlain && !retain) return route
     const { topic, qos } = route
     if (isPlain) return { topic, qos, retain, properties: route.properties }
     const marked = this.#loops.markOutbound(message, topic)
-    return { topic, qos, retain, properties: message.retain ? withoutResyncMark(marked) : marked }
+    const properties = isMarked ? marked : withoutMarkers(marked)
+    return { topic, qos, retain, properties: message.retain ? withoutResyncMark(properties) : properties }
   }
 
   /** Returns the remote topic and QoS for a local topic, or a rejection. `#translate` adds per-message fields. */

@@ -4,12 +4,17 @@ import type { Clock } from '../../../core/ports/clock.ts'
 import type { ConnectorMessage } from '../../../core/ports/connectors.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { ECHO, hasCrossed, hasVisited, markBridged, placeOf } from '../../mqtt/bridges/loop-marker.ts'
+import { PublishEncoder } from '../../mqtt/wire/publish-encoder.ts'
 import type { LoopDetector, Release } from './loop-detector.ts'
 import { fingerprintOf, RecentMessages } from './recent-messages.ts'
 import type { TopicMap } from './topic-map.ts'
 
 /** A later echo is relayed like a new message. */
 const ECHO_MS_MAX = 10_000
+/** Exceeds the size of a packet's header, a topic prefix and the markers of one bridge. */
+const GROWTH_BYTES_MAX = 4096
+
+const encoder = new PublishEncoder()
 
 export class LoopPrevention {
   readonly #id: string
@@ -47,11 +52,22 @@ export class LoopPrevention {
   }
 
   /** Calls `release` when it is known whether an outbound message is to be sent. */
-  admit(message: ConnectorMessage, detector: LoopDetector, release: Release): void {
+  admit(message: ConnectorMessage, packetBytesMax: number, detector: LoopDetector, release: Release): void {
     const isRelayed = hasCrossed('bridge', message)
-    if (isRelayed && this.#isFromRemote(message)) release('written')
-    else if (isRelayed || detector.watches(message.topic)) detector.pass(message, isRelayed, release)
+    if (isRelayed && this.#isFromRemote(message)) return release('written')
+    const mayLoop = isRelayed || !this.hasRoomForMarkers(message, packetBytesMax)
+    if (mayLoop || detector.watches(message.topic)) detector.pass(message, mayLoop, release)
     else release()
+  }
+
+  /** False if the message with its markers exceeds the remote broker's limit. It is then sent without them. */
+  hasRoomForMarkers(message: ConnectorMessage, packetBytesMax: number): boolean {
+    const { payload, properties, expiresInMs: expiresAtMs } = message
+    if (payload.length + (properties?.length ?? 0) + 3 * message.topic.length + GROWTH_BYTES_MAX < packetBytesMax)
+      return true
+    const { topic, qos } = this.#topics.toRemote(message.topic) ?? message
+    const marked = { topic, qos, payload, properties: this.markOutbound(message, topic), expiresAtMs }
+    return encoder.measure({ ...marked, retain: false, publisher: '' }, 5, qos) <= packetBytesMax
   }
 
   #isFromRemote(message: ConnectorMessage): boolean {

@@ -22,7 +22,7 @@ import { PauseDetector } from '../../../core/pause-detector.ts'
 import { BufferPool } from '../../mqtt/connection/buffer-pool.ts'
 import { OUTPUT_CHUNK_BYTES, OutputBuffer } from '../../mqtt/connection/output-buffer.ts'
 import { reason } from '../../mqtt/reason-codes.ts'
-import { writeAcknowledgement } from '../../mqtt/wire/acknowledgement-codec.ts'
+import { acknowledgementBytes, writeAcknowledgement } from '../../mqtt/wire/acknowledgement-codec.ts'
 import { PacketFramer, type SinkAction } from '../../mqtt/wire/packet-framer.ts'
 import { ANY_PACKET_BYTES, packetType } from '../../mqtt/wire/packet-types.ts'
 import { prefixedEnd, uint16 } from '../../mqtt/wire/properties.ts'
@@ -64,9 +64,12 @@ export interface RemoteOptions {
   readonly will?: IConnectPacket['will'] | undefined
 }
 
+/** Sends PUBACK or PUBREC. Only MQTT 5 can carry a reason code. */
+export type Acknowledge = (reasonCode?: number) => void
+
 export interface RemoteListener {
   /** The message's `expiresAtMs` is a `Clock.now` time. Messages must be acknowledged in order of arrival. */
-  onMessage(message: Publication, acknowledge: () => void): void
+  onMessage(message: Publication, acknowledge: Acknowledge): void
   /** Called instead of `onMessage` for a PUBLISH whose content is invalid. Without it, such a message is acknowledged and ignored. */
   onMalformed?(detail: string, acknowledge: () => void): void
   /** Called at most once, when an established connection ends other than by `close`. */
@@ -159,6 +162,11 @@ export class RemoteClient {
   /** Maximum number of unacknowledged outgoing messages, as negotiated; 0 before CONNACK. */
   get inflightMax(): number {
     return this.#limits?.inflightMax ?? 0
+  }
+
+  /** Maximum size of an outgoing PUBLISH, as negotiated; 0 before CONNACK. */
+  get packetBytesMax(): number {
+    return this.#limits?.packetBytesMax ?? 0
   }
 
   /** Retain Available in CONNACK. */
@@ -260,7 +268,7 @@ export class RemoteClient {
       messageExpirySeconds === undefined ? undefined : this.#receivedAtMs + messageExpirySeconds * 1000
     this.#listener.onMessage(
       { topic, payload, qos: qos === 0 ? 0 : 1, retain, properties, expiresAtMs, publisher: '' },
-      () => this.#acknowledge(qos, packetId),
+      reasonCode => this.#acknowledge(qos, packetId, reasonCode),
     )
   }
 
@@ -276,11 +284,13 @@ export class RemoteClient {
     this.#listener.onMalformed(`${printable(topic, REASON_LENGTH_MAX)}: ${detail}`, acknowledge)
   }
 
-  #acknowledge(qos: number, packetId: number): void {
+  #acknowledge(qos: number, packetId: number, reasonCode: number = reason.success): void {
     if (packetId === 0 || this.#error !== undefined) return
     const type = qos === 1 ? packetType.puback : packetType.pubrec
     const at = this.#output.length
-    writeAcknowledgement(this.#output.reserve(4), at, 4, type, packetId, reason.success)
+    const { version } = this.#options
+    const buffer = this.#output.reserve(acknowledgementBytes(version, reasonCode))
+    writeAcknowledgement(buffer, at, version, type, packetId, reasonCode)
     this.#flushSoon()
   }
 

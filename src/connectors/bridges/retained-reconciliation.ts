@@ -19,7 +19,7 @@ import { reason } from '../../mqtt/reason-codes.ts'
 import type { BridgeImporter } from './bridge-importer.ts'
 import type { BridgeSubscriptions } from './bridge-subscriptions.ts'
 import { withoutMarkers } from '../../mqtt/bridges/loop-marker.ts'
-import type { RemoteClient } from './remote-client.ts'
+import type { Acknowledge, RemoteClient } from './remote-client.ts'
 import type { RetainedLedger } from './retained-ledger.ts'
 import { hasResyncMark, RetainedScan, withResyncMark } from './retained-scan.ts'
 import type { TopicMap } from './topic-map.ts'
@@ -119,7 +119,7 @@ export class RetainedReconciliation {
   }
 
   /** Imports an inbound message, unless it is a replay that brings nothing new. */
-  receive(importer: BridgeImporter, message: Publication, topic: string, acknowledge: () => void): void {
+  receive(importer: BridgeImporter, message: Publication, topic: string, acknowledge: Acknowledge): void {
     if (message.qos > 0) this.#receivedCount++
     const treatment = message.retain ? this.#treatmentOf(importer, message, topic) : 'import'
     if (treatment === 'skip') importer.skip(acknowledge)

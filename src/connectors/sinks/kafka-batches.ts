@@ -94,7 +94,7 @@ async function* recordsOf(batch: Buffer, recordBytesMax: number): AsyncGenerator
       const offset = firstOffset + BigInt(head.readVarInt())
       const content =
         byteCount > recordBytesMax
-          ? { fault: `its ${byteCount} bytes exceed mqtt.packetBytesMax` }
+          ? { fault: `its ${byteCount} bytes exceed the maximum of 16 MiB` }
           : decodeRecord((await input.peek(byteCount)).subarray(head.position))
       await input.skip(byteCount)
       yield { offset, leaderEpoch, ...content }

@@ -5,6 +5,7 @@
  */
 import * as kafka from '@platformatic/kafka'
 import { pause } from '../../../core/backoff.ts'
+import { limits } from '../../../core/limits.ts'
 import type { DriverContext, ImportCounters } from '../../../core/ports/connectors.ts'
 import { entriesOf, type LogEntry } from './kafka-batches.ts'
 import { fetchFrom, type FetchedPartition, type Position } from './kafka-fetch.ts'
@@ -15,8 +16,8 @@ const IDLE_MS = 250
 /** A change of leader or coordinator is retried for about as long as Kafka takes to replace a failed broker. Then the source reconnects. */
 const RETRY_MS = 1000
 const ATTEMPTS_MAX = 12
-/** A record may exceed `mqtt.packetBytesMax` by this much, because its key and binary headers are not published. */
-const UNPUBLISHED_BYTES_MAX = 1024 * 1024
+/** A record may be larger than a message, because its key and binary headers are not published. */
+const RECORD_BYTES_MAX = limits.packetBytesMax + 1024 * 1024
 const OFFSET_OUT_OF_RANGE = 1
 
 export interface PartitionEntry extends LogEntry {
@@ -29,7 +30,7 @@ interface ReaderComponents {
   /** Separate from the consumer's connections, on which a waiting fetch would delay heartbeats and commits. */
   readonly fetchPool: kafka.ConnectionPool
   readonly counters: ImportCounters
-  readonly context: Pick<DriverContext, 'broker' | 'clock' | 'logger'>
+  readonly context: Pick<DriverContext, 'clock' | 'logger'>
 }
 
 interface Fetch {
@@ -133,14 +134,13 @@ export class KafkaReader {
   }
 
   async *#read(position: Position, fetched: FetchedPartition): AsyncGenerator<PartitionEntry> {
-    const { group, context } = this.#components
+    const { group } = this.#components
     // Request this partition last next time, so that its backlog cannot fill every response.
     group.positions.delete(position)
     group.positions.add(position)
-    const recordBytesMax = context.broker.options.packetBytesMax + UNPUBLISHED_BYTES_MAX
     let { offset } = position
     try {
-      for await (const entry of entriesOf(fetched, offset, recordBytesMax)) {
+      for await (const entry of entriesOf(fetched, offset, RECORD_BYTES_MAX)) {
         if (!group.isAssigned) return
         offset = entry.offset + 1n
         yield { position, ...entry }

@@ -1,5 +1,6 @@
 /** The accepting end of one link connection: restores each message's QoS and retained timestamp, and reports this cluster's interest. */
 import { STAMP_AHEAD_MS_MAX, wallMsOf } from '../../../core/hybrid-clock.ts'
+import { limits } from '../../../core/limits.ts'
 import type { Publication } from '../../../core/publication.ts'
 import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts'
 import { brokerMessage } from '../own-publications.ts'
@@ -26,6 +27,8 @@ export class LinkReceiver {
   readonly remoteCluster: string
   /** The value of the link property in CONNACK. */
   readonly greeting: string
+  /** Replaces `mqtt.packetBytesMax`, because the remote cluster has already accepted the messages. */
+  readonly packetBytesMax = limits.importedPacketBytesMax
   readonly #queue: LookupQueue
   #sentInterest: string | undefined
 

@@ -228,7 +228,7 @@ export class ClientConnection
     this.services.connectLimits.connected(session.clientId)
     if (this.#framer !== undefined) {
       this.#framer.isAccepted = true
-      this.#framer.packetBytesMax = this.services.options.packetBytesMax
+      this.#framer.packetBytesMax = this.link?.packetBytesMax ?? this.services.options.packetBytesMax
     }
     this.throttle = PublishThrottle.of(this)
     this.sender =
@@ -483,9 +483,8 @@ export class ClientConnection
   }
 
   #newFramer(): PacketFramer {
-    const isAccepted = this.state === 'connected'
-    const bytesMax = isAccepted ? this.services.options.packetBytesMax : limits.connectPacketBytesMax
-    return new PacketFramer(bytesMax, isAccepted)
+    if (this.state !== 'connected') return new PacketFramer(limits.connectPacketBytesMax)
+    return new PacketFramer(this.link?.packetBytesMax ?? this.services.options.packetBytesMax, true)
   }
 
   /** Returns the clock time rounded down, because V8 stores small integers without a heap allocation. */

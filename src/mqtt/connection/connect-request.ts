@@ -106,7 +106,7 @@ function encodeAcceptance(
     ...(authentication?.data === undefined ? {} : { authenticationData: Buffer.from(authentication.data) }),
     ...(connection.link && { userProperties: { [LINK_PROPERTY]: connection.link.greeting } }),
     receiveMaximum: options.receiveMax,
-    maximumPacketSize: options.packetBytesMax,
+    maximumPacketSize: connection.link?.packetBytesMax ?? options.packetBytesMax,
     ...(request.isClientIdAssigned ? { assignedClientIdentifier: clientId } : {}),
     ...(request.isKeepAliveOverruled ? { serverKeepAlive: request.keepAliveSeconds } : {}),
     ...(request.isExpiryOverruled ? { sessionExpiryInterval: request.expiryIntervalSeconds } : {}),

@@ -1,3 +1,4 @@
+import { limits as fixedLimits } from '../../../core/limits.ts'
 import type { MessageLimits } from '../../../core/ports/rules.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { withMarkersFor } from '../../mqtt/bridges/loop-marker.ts'
@@ -27,7 +28,9 @@ export function derive(
     message.properties = withMarkersFor(original, message)
   }
   const byteCount = encoder.measure(message, 5, message.qos)
-  if (byteCount > limits.packetBytesMax)
-    throw new Error(`the new message has ${byteCount} bytes, more than mqtt.packetBytesMax`)
-  return message
+  if (byteCount <= limits.packetBytesMax) return message
+  const isLargeImport = encoder.measure(original, 5, qos) > limits.packetBytesMax
+  const fits = byteCount <= fixedLimits.importedPacketBytesMax && message.payload.length <= fixedLimits.packetBytesMax
+  if (isLargeImport && fits) return message
+  throw new Error(`the new message has ${byteCount} bytes, more than mqtt.packetBytesMax`)
 }
