@@ -162,7 +162,7 @@ module.exports = {
       from: { path: '^src/auth/' },
       to: {
         path: '^(src|gossip|coordination|routing)/',
-        pathNot: '^src/(auth|http|postgres)/|^src/system/free-heap\\.ts$',
+        pathNot: '^src/(auth|http|postgres)/|^src/system/(free-heap|socket-progress)\\.ts$',
       },
     },
     {

@@ -1,4 +1,5 @@
 /** Connectors whose destination is another MQTT broker: bridges, and links to other Grapevine clusters. */
+import type { Progress } from '../stall-timer.ts'
 import type { ByteStream } from './byte-stream.ts'
 import type { DriverContext } from './connectors.ts'
 import type { ConnectorDefinition } from './queues.ts'
@@ -20,6 +21,11 @@ interface RemoteTls {
   readonly keyFile?: string | undefined
   readonly serverName?: string | undefined
   readonly alpn?: string | undefined
+}
+
+export interface RemoteStream extends ByteStream {
+  /** Changes while bytes arrive, or a backlog of written bytes reaches the peer. Absent if writes arrive without delay. */
+  readonly progress?: Progress
 }
 
 export interface BridgeDefinition extends RemoteDefinition {
@@ -81,4 +87,4 @@ export function readsRetained(definition: ConnectorDefinition | undefined): bool
 }
 
 /** Resolves when the connection is open and, for `mqtts://`, the server's certificate is verified. */
-export type Dial = (url: string, definition: RemoteDefinition, context: DriverContext) => Promise<ByteStream>
+export type Dial = (url: string, definition: RemoteDefinition, context: DriverContext) => Promise<RemoteStream>

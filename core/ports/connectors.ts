@@ -2,6 +2,7 @@
 import type { NodeId } from '../ids.ts'
 import type { Publication, RetainedStamp } from '../publication.ts'
 import type { QoS } from '../qos.ts'
+import type { Progress } from '../stall-timer.ts'
 import type { Timeline } from '../timeline.ts'
 import type { BasePorts } from './base-ports.ts'
 import type { QueueStatus, ConnectorDefinition } from './queues.ts'
@@ -92,6 +93,11 @@ export interface Destination {
 export interface DestinationEvents {
   /** Reports that the connection was lost, so that the sender reopens it even if there is nothing to send. Settle pending batches first. */
   lost(error: string): void
+  /**
+   * Call during `open`. Makes the sender's timeouts run from the last progress of opening, and then of the oldest pending batch. Absent
+   * if no sender times the destination, as in a connection test.
+   */
+  readonly watchProgress?: (progress: Progress) => void
 }
 
 /** Connects one partition to its destination while this node owns the partition. A changed definition gets a new driver. */

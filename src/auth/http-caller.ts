@@ -4,7 +4,9 @@ import { decodePem } from '../../core/decode-text.ts'
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
 import { replacePathTokens } from '../../core/logging/redaction.ts'
 import type { Clock } from '../../core/ports/clock.ts'
-import { HttpClient, failureOf, type IncomingResponse } from '../http/http-client.ts'
+import { startStallTimer, type Progress } from '../../core/stall-timer.ts'
+import { HttpClient, failureOf, type IncomingResponse, type OutgoingRequest } from '../http/http-client.ts'
+import { SocketProgress } from '../system/socket-progress.ts'
 import { KEY_FILE_BYTES_MAX, readLimitedFile } from './auth-file.ts'
 import { FORM_TYPE, type HttpRequest } from './http-request-template.ts'
 
@@ -59,6 +61,9 @@ export class HttpCaller {
   readonly #options: HttpCallerOptions
   readonly #clock: Clock
   readonly #client: HttpClient
+  readonly #uploads = new SocketProgress()
+  /** The progress of `post`. */
+  readonly progress: Progress = this.#uploads.read
 
   constructor(options: HttpCallerOptions, clock: Clock) {
     this.#url = new URL(options.url)
@@ -105,19 +110,22 @@ export class HttpCaller {
     })
   }
 
-  /** POSTs `body`. `text` is the response body if it arrives promptly. Rejects like `fetchJson`, but not for a redirect or that body. */
+  /**
+   * POSTs `body`, with a timeout that runs from the last progress. Calls must not overlap. `text` is the response body if it arrives
+   * promptly. Rejects like `fetchJson`, but not for a redirect or that body.
+   */
   post(
     body: Buffer,
     headers: Readonly<Record<string, string>>,
   ): Promise<{ readonly status: number; readonly headers: IncomingHttpHeaders; readonly text: string }> {
     return this.#timed(async signal => {
-      const response = await this.#send({ body, headers }, signal)
+      const response = await this.#send({ body, headers }, signal, socket => this.#uploads.add(socket))
       const discardMs = Math.min(DISCARD_MS_MAX, this.#options.timeoutMs / 10)
       const timer = this.#clock.schedule(discardMs, () => response.body.destroy())
       const text = await textOf(response.body).catch(() => '')
       timer.cancel()
       return { status: response.status, headers: response.headers, text }
-    })
+    }, this.progress)
   }
 
   /** Opens and closes a connection, with its TLS handshake, but sends no request. Rejects like `fetchJson`. */
@@ -130,9 +138,9 @@ export class HttpCaller {
     this.#client.close()
   }
 
-  async #timed<T>(act: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  async #timed<T>(act: (signal: AbortSignal) => Promise<T>, progress?: Progress): Promise<T> {
     const abort = new AbortController()
-    const timer = this.#clock.schedule(this.#options.timeoutMs, () => abort.abort())
+    const timer = startStallTimer(this.#clock, this.#options.timeoutMs, progress, () => abort.abort())
     try {
       return await act(abort.signal)
     } catch (error) {
@@ -151,9 +159,10 @@ export class HttpCaller {
       body,
     }: Partial<Omit<HttpRequest, 'body'>> & { readonly body?: string | Buffer | undefined },
     signal: AbortSignal,
+    onUpload?: OutgoingRequest['onUpload'],
   ): Promise<Pick<HttpResponse, 'status' | 'headers'> & Pick<IncomingResponse, 'body'>> {
     const response = await this.#client
-      .request({ url: new URL(url), method: body === undefined ? 'GET' : 'POST', headers, body, signal })
+      .request({ url: new URL(url), method: body === undefined ? 'GET' : 'POST', headers, body, signal, onUpload })
       .catch(throwUnreachable)
     return { status: response.statusCode, headers: response.headers, body: response.body }
   }

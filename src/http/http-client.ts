@@ -1,6 +1,8 @@
 /** The HTTP client of the broker and of the command line. It does not follow redirects. */
+import { subscribe } from 'node:diagnostics_channel'
+import type { Socket } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
-import type { Dispatcher } from 'undici'
+import type { DiagnosticsChannel, Dispatcher } from 'undici'
 import { errorMessage, systemErrorCode } from '../../core/errors.ts'
 import { proxiesFor } from './proxy-variables.ts'
 
@@ -24,6 +26,8 @@ export interface OutgoingRequest {
   readonly headers?: Readonly<Record<string, string>> | undefined
   readonly body?: string | Buffer | undefined
   readonly signal?: AbortSignal | undefined
+  /** Receives the socket on which a Buffer `body` is sent. The caller then times the upload and the wait for the response itself. */
+  readonly onUpload?: ((socket: Socket) => void) | undefined
 }
 
 export type IncomingResponse = Pick<Dispatcher.ResponseData, 'statusCode' | 'headers' | 'body'>
@@ -33,6 +37,14 @@ const IDLE_MS = 30_000
 const CONNECTION_HEADER = /^(content-length|expect|keep-alive|transfer-encoding|upgrade)$/
 /** The errors of a request on a pooled connection that the server has just closed. */
 const RESET_CODES: readonly (string | undefined)[] = ['ECONNRESET', 'EPIPE', 'UND_ERR_SOCKET']
+
+/** By body, because that is the only part of a request that undici passes on unchanged. */
+const uploadListeners = new WeakMap<object, OutgoingRequest['onUpload']>()
+
+subscribe('undici:client:sendHeaders', message => {
+  const { request, socket } = message as DiagnosticsChannel.ClientSendHeadersMessage
+  uploadListeners.get((request as { body?: object }).body ?? request)?.(socket)
+})
 
 export class HttpClient {
   /** Loaded on demand, because it takes about 20 MB. */
@@ -89,7 +101,8 @@ export class HttpClient {
   }
 
   async #send(request: OutgoingRequest, agent: Dispatcher): Promise<IncomingResponse> {
-    const { url, method, body, signal } = request
+    const { url, method, body, signal, onUpload } = request
+    if (onUpload !== undefined && typeof body === 'object') uploadListeners.set(body, onUpload)
     const headers = headersOf(request, this.#options.headers)
     const path = url.pathname + url.search
     const response = await untilAborted(
@@ -100,6 +113,7 @@ export class HttpClient {
         headers,
         body: body ?? null,
         signal: signal ?? null,
+        ...(onUpload && { headersTimeout: 0 }),
       }),
       signal,
     )

@@ -1,6 +1,7 @@
 /** Returns free memory to the operating system. V8 and glibc would keep it, and the container's limit would count it as used. */
 import { getHeapStatistics } from 'node:v8'
 import { newCollector } from './collector.ts'
+import { loadWithFfi } from './ffi.ts'
 
 /** V8 returns empty pages only in a slower kind of collection. That is worthwhile once ordinary ones have emptied this much. */
 const EMPTIED_BYTES_MIN = 16 * 1024 * 1024
@@ -31,18 +32,8 @@ export function releaseMemory(shrinksHeap: boolean): void {
  * nothing if the C library is another one, or if FFI is unavailable.
  */
 function loadMallocTrim(): () => void {
-  // eslint-disable-next-line @typescript-eslint/unbound-method -- it is only put back
-  const { emitWarning } = process
-  // The warning that FFI is experimental would be a line of plain text in a JSON log.
-  process.emitWarning = () => undefined
-  try {
-    const { functions } = process
-      .getBuiltinModule('node:ffi')
-      .dlopen('libc.so.6', { malloc_trim: { arguments: ['pointer'], return: 'i32' } })
-    return () => void functions.malloc_trim(0n)
-  } catch {
-    return () => undefined
-  } finally {
-    process.emitWarning = emitWarning
-  }
+  const libc = loadWithFfi(({ dlopen }) =>
+    dlopen('libc.so.6', { malloc_trim: { arguments: ['pointer'], return: 'i32' } }),
+  )
+  return () => void libc?.functions.malloc_trim(0n)
 }

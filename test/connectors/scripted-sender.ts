@@ -37,6 +37,8 @@ export class ScriptedSender {
   /** `hang` neither stores the batch nor responds. */
   respond: (batch: readonly Numbered[]) => SendResult | 'hang' = () => 'accepted'
   latencyMs: (batch: readonly Numbered[]) => number = () => 5
+  /** Set before the first connection, to report the destination's progress. */
+  progress: (() => number) | undefined
   readonly #queue: Delivery[] = []
   #isFeeding = false
   #takenCount = 0
@@ -65,8 +67,9 @@ export class ScriptedSender {
         isOwner: () => true,
         discards: () => false,
         redact: text => text,
-        open: async () => {
+        open: async events => {
           this.opens++
+          if (this.progress !== undefined) events.watchProgress?.(this.progress)
           await pause(clock, 5)
           if (this.isDown) throw new Error('connection refused')
           return { limits, send, close: () => undefined }

@@ -1,5 +1,7 @@
 import { once } from 'node:events'
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
+import { loadWithFfi } from '../../src/system/ffi.ts'
+import { handleOf } from '../../src/system/socket-internals.ts'
 
 /** `hang` forwards nothing more on the connection. `lose-response` forwards the request, and resets the connection when the server responds. */
 export type Fault = 'reset' | 'hang' | 'lose-response'
@@ -12,6 +14,8 @@ export class FaultProxy {
   acceptedCount = 0
   /** By marker. `lose-response` applies once. */
   readonly faults = new Map<string, Fault>()
+  /** Limits on each direction of a connection. The sender's kernel holds what the proxy has not read. */
+  readonly bytesPerSecond = { up: Infinity, down: Infinity }
   readonly #server = createServer(client => this.#relay(client))
   readonly #clients = new Set<Socket>()
   #isDown = false
@@ -57,9 +61,27 @@ export class FaultProxy {
       }
       if (fault === 'reset') client.resetAndDestroy()
       else if (fault !== 'hang') server.write(chunk)
+      throttle(client, chunk, this.bytesPerSecond.up)
     })
-    server.on('data', (chunk: Buffer) =>
-      fault === 'lose-response' ? client.resetAndDestroy() : client.write(chunk),
-    )
+    server.on('data', (chunk: Buffer) => {
+      if (fault === 'lose-response') client.resetAndDestroy()
+      else client.write(chunk)
+      throttle(server, chunk, this.bytesPerSecond.down)
+    })
   }
+}
+
+/** Linux would grow the buffer, and so acknowledge bytes long before the proxy passes them on. */
+function fixReceiveBuffer(socket: Socket): void {
+  const [SOL_SOCKET, SO_RCVBUF] = [1, 8]
+  loadWithFfi(({ dlopen }) =>
+    dlopen(null, { setsockopt: { arguments: ['i32', 'i32', 'i32', 'pointer', 'u32'], return: 'i32' } }),
+  )?.functions.setsockopt(handleOf(socket)?.fd ?? -1, SOL_SOCKET, SO_RCVBUF, Int32Array.of(65_536), 4)
+}
+
+function throttle(source: Socket, { length }: Buffer, bytesPerSecond: number): void {
+  if (bytesPerSecond === Infinity) return
+  fixReceiveBuffer(source)
+  source.pause()
+  setTimeout(() => source.resume(), (1000 * length) / bytesPerSecond)
 }

@@ -120,6 +120,8 @@ export class Bridge implements ConnectorDriver {
       const connected = await this.#remote.withNextUrl(next => this.#connect((url = next), listener))
       client = connected
       if (this.#isStopped || this.#attempt !== attempt) throw new Error('the attempt was abandoned')
+      // A held message is not waiting for the remote broker, which the client still checks with its pings.
+      events.watchProgress?.(() => (detector.isHolding ? this.#context.clock.now() : connected.progress()))
       await this.#notifier?.announce(client, this.#offers.willRetain)
       if (!this.#context.isTest) await retained.start(client, url as string)
       if (importer?.isClosed === true) throw new Error('this node has stopped accepting messages')

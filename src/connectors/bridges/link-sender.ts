@@ -76,6 +76,7 @@ export class LinkSender implements ConnectorDriver {
       client.close()
       throw new Error('the remote broker does not support cluster links; upgrade it, or use type: mqtt')
     }
+    events.watchProgress?.(client.progress)
     // Retained messages may have expired from the backlog while the link was down, so all are enqueued again.
     if (maxAgeMs !== undefined && !this.#context.isTest) this.#scan.request()
     return this.#remote.destination(client, { translate })

@@ -15,7 +15,7 @@ import {
 } from 'mqtt-packet'
 import { printable } from '../../../core/logging/printable.ts'
 import { oncePerTurn } from '../../../core/once-per-turn.ts'
-import type { ByteStream } from '../../../core/ports/byte-stream.ts'
+import type { RemoteStream } from '../../../core/ports/bridges.ts'
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { PauseDetector } from '../../../core/pause-detector.ts'
@@ -30,6 +30,7 @@ import { PublishDecoder } from '../../mqtt/wire/publish-decoder.ts'
 import { PublishEncoder } from '../../mqtt/wire/publish-encoder.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'
 import { RemoteError } from './remote-error.ts'
+import { responseProgress } from './response-progress.ts'
 import { OrderedInflightTable } from '../../mqtt/session/inflight-table.ts'
 
 const PACKET_ID_MAX = 0xffff
@@ -57,7 +58,7 @@ export interface RemoteOptions {
   readonly inflightMax: number
   /** Maximum size of an outgoing PUBLISH. CONNACK may lower it. */
   readonly packetBytesMax?: number | undefined
-  /** The connection is closed if a response is outstanding and the remote broker sends nothing for this long, unless reading is paused. */
+  /** The connection is closed if a response is outstanding and no bytes move for this long, unless reading is paused. */
   readonly timeoutMs: number
   readonly userProperties?: Record<string, string>
   /** With a will, `close` sends no DISCONNECT, so that the remote broker publishes the will however the connection ends. */
@@ -88,7 +89,7 @@ export class RemoteClient {
   readonly connected = this.#connack.promise
   /** Session Present in CONNACK. */
   isSessionPresent = false
-  readonly #stream: ByteStream
+  readonly #stream: RemoteStream
   readonly #clock: Clock
   readonly #options: RemoteOptions
   readonly #listener: RemoteListener
@@ -119,8 +120,19 @@ export class RemoteClient {
   /** Start of the current wait for a response. */
   #awaitingSinceMs: number | undefined
   #error: RemoteError | undefined
+  #receivedBytes = 0
+  #packetCount = 0
+  /** The stream's progress at the latest liveness check. */
+  #checkedProgress: number | undefined
+  /** Changes while a transfer delays the oldest outstanding response. */
+  readonly progress = responseProgress({
+    traffic: () => this.#stream.progress?.() ?? this.#receivedBytes,
+    oldest: () => this.#inflight.oldest ?? this.#requests.values().next().value,
+    packetCount: () => this.#packetCount,
+    afterRoundTrip: done => this.afterRoundTrip(done),
+  })
 
-  constructor(stream: ByteStream, clock: Clock, options: RemoteOptions, listener: RemoteListener) {
+  constructor(stream: RemoteStream, clock: Clock, options: RemoteOptions, listener: RemoteListener) {
     this.#stream = stream
     this.#clock = clock
     this.#flushSoon = oncePerTurn(clock, () => this.#flush())
@@ -237,6 +249,7 @@ export class RemoteClient {
 
   #onData(chunk: Uint8Array): void {
     this.#receivedAtMs = this.#clock.now()
+    this.#receivedBytes += chunk.length
     this.#awaitingSinceMs = undefined
     const fault = this.#framer.feed(chunk, { onPacket: this.#onPacket })
     if (fault !== undefined) this.#violation(fault.detail)
@@ -245,6 +258,7 @@ export class RemoteClient {
 
   readonly #onPacket = (bytes: Uint8Array, start: number, bodyStart: number, end: number): SinkAction => {
     if (this.#error !== undefined) return 'closed'
+    this.#packetCount++
     const type = (bytes[start] as number) >> 4
     if (this.#limits === undefined && type !== packetType.connack) this.#violation('expected CONNACK')
     else if (type === packetType.publish) this.#onPublish(bytes, start, bodyStart, end)
@@ -399,7 +413,11 @@ export class RemoteClient {
       this.#limits === undefined || this.#pings.length + this.#inflight.size + this.#requests.size > 0
     if (!isAwaiting || this.#isPaused) return
     const { timeoutMs } = this.#options
-    if (this.#processPauses.isTimedOut(nowMs - (this.#awaitingSinceMs ??= nowMs), timeoutMs))
+    const before = this.#checkedProgress
+    this.#checkedProgress = this.#stream.progress?.()
+    // The wait starts again at the next check, so that the sender's timeout, which isolates poison messages, comes first.
+    if (this.#checkedProgress !== before) this.#awaitingSinceMs = undefined
+    else if (this.#processPauses.isTimedOut(nowMs - (this.#awaitingSinceMs ??= nowMs), timeoutMs))
       this.#lose(new RemoteError(`the remote broker has not responded for ${timeoutMs} ms`))
   }
 

@@ -21,6 +21,7 @@ import type {
 } from '../../../core/ports/connectors.ts'
 import type { Delivery } from '../../../core/ports/queues.ts'
 import { RateLimit } from '../../../core/rate-limit.ts'
+import { startStallTimer, type Progress } from '../../../core/stall-timer.ts'
 import { isPerMessage, SendWindow, type Batch } from './send-window.ts'
 
 const BACKOFF_MS_MIN = 100
@@ -54,7 +55,11 @@ export interface SenderOptions {
 /** One connection to the destination, from the attempt to open it until it is closed. */
 interface Connection {
   destination: Destination | undefined
-  readonly timeouts: Set<Timer>
+  progress: Progress | undefined
+  /** In the order in which they were sent. */
+  readonly batches: Batch[]
+  /** Times the opening, or else the first of `batches`. The later ones are queued behind it. */
+  timeout: Timer | undefined
 }
 
 export class Sender {
@@ -170,18 +175,24 @@ export class Sender {
   }
 
   async #open(): Promise<void> {
-    const connection: Connection = { destination: undefined, timeouts: new Set() }
+    const connection: Connection = { destination: undefined, progress: undefined, batches: [], timeout: undefined }
     this.#connection = connection
-    const cancelTimeout = this.#startTimeout(connection, 'no connection', this.#options.timeoutMs, error =>
-      this.#disconnect(connection, error),
-    )
+    const startTimeout = (): void =>
+      this.#startTimeout(connection, 'no connection', this.#options.timeoutMs, error =>
+        this.#disconnect(connection, error),
+      )
+    startTimeout()
     try {
       const destination = await this.#ports.open({
         // Deferred, so that batch results that the driver reported just before the loss are applied first.
         lost: error => this.#ports.clock.defer(() => this.#disconnect(connection, error)),
+        watchProgress: progress => {
+          connection.progress = progress
+          if (this.#connection === connection) startTimeout()
+        },
       })
       if (this.#connection !== connection) return destination.close()
-      cancelTimeout()
+      connection.timeout?.cancel()
       connection.destination = destination
       if (this.#state === 'connecting') this.#state = 'connected'
       this.#schedule()
@@ -192,12 +203,7 @@ export class Sender {
   }
 
   async #send(connection: Connection, destination: Destination, batch: Batch): Promise<void> {
-    const cancelTimeout = this.#startTimeout(
-      connection,
-      'no acknowledgement',
-      batch.shortTimeoutMs ?? this.#options.timeoutMs,
-      error => this.#finish(batch, { outcome: 'suspect', error, isTimeout: true }),
-    )
+    if (connection.batches.push(batch) === 1) this.#timeOldestBatch(connection)
     let result: SendResult
     try {
       result = await destination.send(batch.entries.map(({ delivery }) => this.#ports.messageOf(delivery)))
@@ -207,8 +213,19 @@ export class Sender {
       result = { outcome: 'suspect', error: errorMessage(error) }
     }
     if (this.#connection !== connection) return
-    cancelTimeout()
+    const index = connection.batches.indexOf(batch)
+    connection.batches.splice(index, 1)
+    if (index === 0) this.#timeOldestBatch(connection)
     this.#finish(batch, result)
+  }
+
+  #timeOldestBatch(connection: Connection): void {
+    const [batch] = connection.batches
+    if (batch === undefined) return connection.timeout?.cancel()
+    const timeoutMs = batch.shortTimeoutMs ?? this.#options.timeoutMs
+    this.#startTimeout(connection, 'no acknowledgement', timeoutMs, error =>
+      this.#finish(batch, { outcome: 'suspect', error, isTimeout: true }),
+    )
   }
 
   #finish(batch: Batch, result: SendResult): void {
@@ -230,21 +247,17 @@ export class Sender {
     this.#ports.settle(delivery, rejection)
   }
 
-  /** Starts a timer that calls `onTimeout` unless the connection is closed first, and returns a function that cancels it. */
+  /** Replaces the connection's timeout with one that ends after `timeoutMs` without progress. */
   #startTimeout(
     connection: Connection,
     what: string,
     timeoutMs: number,
     onTimeout: (error: string) => void,
-  ): () => void {
-    const timer = this.#ports.clock.schedule(timeoutMs, () =>
+  ): void {
+    connection.timeout?.cancel()
+    connection.timeout = startStallTimer(this.#ports.clock, timeoutMs, connection.progress, () =>
       onTimeout(`timeout: ${what} after ${timeoutMs} ms`),
     )
-    connection.timeouts.add(timer)
-    return () => {
-      timer.cancel()
-      connection.timeouts.delete(timer)
-    }
   }
 
   #disconnect(connection: Connection, error: string, retryAfterMs?: number): void {
@@ -258,7 +271,7 @@ export class Sender {
   #close(): void {
     const connection = this.#connection
     this.#connection = undefined
-    for (const timer of connection?.timeouts ?? []) timer.cancel()
+    connection?.timeout?.cancel()
     this.#window.rewind()
     connection?.destination?.close()
   }

@@ -4,6 +4,7 @@ import { errorMessage } from '../../../core/errors.ts'
 import type {
   ConnectorMessage,
   Destination,
+  DestinationEvents,
   DriverContext,
   SendFailure,
 } from '../../../core/ports/connectors.ts'
@@ -23,15 +24,19 @@ const REJECTED: readonly number[] = [400, 413, 422]
 const UNAUTHORIZED: readonly number[] = [401, 403]
 const TIMED_OUT: readonly number[] = [408, 504]
 const RESPONSE_LENGTH_MAX = 16_384
+/** The sender's timeout must come before the request's own, because only it makes batches shrink. */
+const SENDER_LEAD_MS = 1000
 const NEWLINE = Buffer.from('\n')
 
-export async function open(sink: HttpSink, context: DriverContext): Promise<Destination> {
-  const { url, timeoutMs, secretFile, tls, format = 'envelope' } = sink
+export async function open(sink: HttpSink, context: DriverContext, events: DestinationEvents): Promise<Destination> {
+  const { url, secretFile, tls, format = 'envelope' } = sink
   const { clock, random, cluster } = context
   const key = secretFile === undefined ? undefined : signingKey(await context.readSecret(secretFile))
   if (key?.length === 0) throw new Error(`the signing key in ${secretFile} is empty`)
   const headers = await headersOf(sink, context)
+  const timeoutMs = sink.timeoutMs + (events.watchProgress === undefined ? 0 : SENDER_LEAD_MS)
   const caller = new HttpCaller({ url, timeoutMs, headers, ...(tls && (await readTls(tls, context))) }, clock)
+  events.watchProgress?.(caller.progress)
 
   const throwWithUrl = (error: unknown): never => {
     throw new Error(`${caller.name} ${errorMessage(error)}`, { cause: error })

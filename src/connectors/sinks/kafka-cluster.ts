@@ -3,7 +3,9 @@ import * as kafka from '@platformatic/kafka'
 import * as kafkaApis from '@platformatic/kafka/apis'
 import { pause } from '../../../core/backoff.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
+import type { SocketProgress } from '../../system/socket-progress.ts'
 import { encodeRequest, ENCODED_VERSIONS } from './kafka-encoder.ts'
+import { NO_REQUEST_TIMEOUT, unlessStalled } from './kafka-stalls.ts'
 
 /** If a broker has not answered a metadata request within this time, the next one is asked too. */
 const HEDGE_MS_MAX = 500
@@ -15,6 +17,8 @@ export interface ClusterOptions extends Pick<kafka.ConnectionOptions, 'tls' | 's
   readonly seeds: readonly kafka.Broker[]
   readonly topic: string
   readonly timeoutMs: number
+  /** Receives the sockets on which records are sent. */
+  readonly uploads: SocketProgress
 }
 
 /** The client's APIs. All versions of one take the same arguments and return the same fields. */
@@ -54,8 +58,8 @@ export class KafkaCluster {
     // Metadata requests time out before the sender does, so that the errors of the other brokers are reported.
     this.#pools = {
       control: pool(Math.ceil(timeoutMs * 0.8)),
-      first: pool(timeoutMs),
-      retry: pool(timeoutMs),
+      first: pool(NO_REQUEST_TIMEOUT),
+      retry: pool(NO_REQUEST_TIMEOUT),
     }
   }
 
@@ -81,7 +85,7 @@ export class KafkaCluster {
   /** Returns a connection to a leader. For a retry, the broker has just answered a request on it. */
   async connect(leader: kafka.Broker, attempt: 'first' | 'retry'): Promise<kafka.Connection> {
     const connection = await this.#pools[attempt].get(leader)
-    if (attempt === 'retry') await versionsOf(connection)
+    if (attempt === 'retry') await this.#timed(connection, versionsOf(connection))
     return connection
   }
 
@@ -93,9 +97,9 @@ export class KafkaCluster {
     options: Partial<kafka.CreateRecordsBatchOptions>,
   ): Promise<PartitionResponse[]> {
     const { apis } = this.#contact ?? fail('Kafka has not been contacted')
-    const response = await apis.produce
-      .async(connection, kafka.ProduceAcks.ALL, replicationTimeoutMs, records, options)
-      .catch(responseOf<kafkaApis.produceV11.ProduceResponse>)
+    this.#options.uploads.add(connection.socket)
+    const request = apis.produce.async(connection, kafka.ProduceAcks.ALL, replicationTimeoutMs, records, options)
+    const response = await this.#timed(connection, request).catch(responseOf<kafkaApis.produceV11.ProduceResponse>)
     return (response as kafkaApis.produceV11.ProduceResponse).responses.flatMap(
       topic => topic.partitionResponses,
     )
@@ -103,6 +107,10 @@ export class KafkaCluster {
 
   close(): void {
     for (const pool of Object.values(this.#pools)) pool.close().catch(() => undefined)
+  }
+
+  #timed<Response>(connection: kafka.Connection, response: Promise<Response>): Promise<Response> {
+    return unlessStalled(connection, this.#clock, this.#options.timeoutMs, response)
   }
 
   async #refresh(): Promise<void> {

@@ -7,7 +7,7 @@ import type { KafkaSink, KafkaSourceDefinition } from './sink-schemas.ts'
 export async function connectionOptions(
   definition: KafkaSink | KafkaSourceDefinition,
   context: DriverContext,
-): Promise<Omit<ClusterOptions, 'topic' | 'timeoutMs'>> {
+): Promise<Omit<ClusterOptions, 'topic' | 'timeoutMs' | 'uploads'>> {
   const { name, brokers, username, passwordFile, saslMechanism: mechanism, tls } = definition
   const password = passwordFile === undefined ? undefined : await context.readSecret(passwordFile)
   return {

@@ -8,8 +8,9 @@ import { pause } from '../../../core/backoff.ts'
 import { limits } from '../../../core/limits.ts'
 import type { DriverContext, ImportCounters } from '../../../core/ports/connectors.ts'
 import { entriesOf, type LogEntry } from './kafka-batches.ts'
-import { fetchFrom, type FetchedPartition, type Position } from './kafka-fetch.ts'
+import { FETCH_WAIT_MS, fetchFrom, type FetchedPartition, type Position } from './kafka-fetch.ts'
 import { apiOf, type KafkaGroup } from './kafka-group.ts'
+import { unlessStalled } from './kafka-stalls.ts'
 
 const METADATA_INTERVAL_MS = 5000
 const IDLE_MS = 250
@@ -29,6 +30,7 @@ interface ReaderComponents {
   readonly group: KafkaGroup
   /** Separate from the consumer's connections, on which a waiting fetch would delay heartbeats and commits. */
   readonly fetchPool: kafka.ConnectionPool
+  readonly timeoutMs: number
   readonly counters: ImportCounters
   readonly context: Pick<DriverContext, 'clock' | 'logger'>
 }
@@ -111,7 +113,7 @@ export class KafkaReader {
 
   /** Never rejects. */
   async #fetch(leader: number, positions: Position[], metadata: kafka.ClusterMetadata): Promise<Fetch> {
-    const { consumer, fetchPool, context } = this.#components
+    const { consumer, fetchPool, timeoutMs, context } = this.#components
     const offsets = new Map(positions.map(position => [position, position.offset]))
     try {
       if (this.#failures.has(leader)) await pause(context.clock, RETRY_MS)
@@ -119,7 +121,9 @@ export class KafkaReader {
       if (broker === undefined) throw new kafka.ProtocolError('LEADER_NOT_AVAILABLE')
       const { version } = await apiOf(consumer, 'Fetch')
       const epochOf = (position: Position): number => leaderOf(position, metadata).leaderEpoch
-      const partitions = await fetchFrom(await fetchPool.get(broker), version, positions, epochOf)
+      const connection = await fetchPool.get(broker)
+      const response = fetchFrom(connection, version, positions, epochOf)
+      const partitions = await unlessStalled(connection, context.clock, timeoutMs + FETCH_WAIT_MS, response)
       return { leader, offsets, partitions, error: undefined }
     } catch (error) {
       return { leader, offsets, partitions: new Map(), error: error as Error }

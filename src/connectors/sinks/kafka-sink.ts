@@ -8,6 +8,7 @@ import type {
 } from '../../../core/ports/connectors.ts'
 import { propertiesOf } from '../../mqtt/wire/message-properties.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'
+import { SocketProgress } from '../../system/socket-progress.ts'
 import type { MappedMessage } from '../mapping/mapping.ts'
 import { KafkaCluster } from './kafka-cluster.ts'
 import { connectionOptions } from './kafka-connection.ts'
@@ -33,14 +34,16 @@ export async function open(
   events: DestinationEvents,
 ): Promise<Destination> {
   const producers = new Map<string, KafkaProducer>()
+  const uploads = new SocketProgress()
   const close = (): void => producers.forEach(producer => producer.close())
   try {
     for (const topic of new Set(sink.topics ?? [sink.topic]))
-      producers.set(topic, await openProducer(sink, topic, context))
+      producers.set(topic, await openProducer(sink, topic, uploads, context))
   } catch (error) {
     close()
     throw error
   }
+  events.watchProgress?.(uploads.read)
   return {
     limits,
     async send(batch: readonly MappedMessage[]) {
@@ -57,10 +60,10 @@ export async function open(
   }
 }
 
-async function openProducer(sink: KafkaSink, topic: string, context: DriverContext): Promise<KafkaProducer> {
+async function openProducer(sink: KafkaSink, topic: string, uploads: SocketProgress, context: DriverContext): Promise<KafkaProducer> {
   const { compression, timeoutMs } = sink
   const connection = await connectionOptions(sink, context)
-  const cluster = new KafkaCluster({ ...connection, topic, timeoutMs }, context.clock)
+  const cluster = new KafkaCluster({ ...connection, topic, timeoutMs, uploads }, context.clock)
   try {
     await cluster.refresh()
     const identity = await cluster.initProducer()

@@ -16,9 +16,9 @@ import { markCrossed } from '../../mqtt/bridges/loop-marker.ts'
 import { recordMapper } from '../mapping/source-mapping.ts'
 import { connectionOptions } from './kafka-connection.ts'
 import { describeError } from './kafka-errors.ts'
-import { FETCH_WAIT_MS } from './kafka-fetch.ts'
 import { KafkaGroup, type KnownTopics } from './kafka-group.ts'
 import { describeOffset, KafkaReader, type PartitionEntry } from './kafka-reader.ts'
+import { NO_REQUEST_TIMEOUT } from './kafka-stalls.ts'
 import type { KafkaSourceDefinition } from './sink-schemas.ts'
 
 const BATCH_RECORDS_MAX = 1000
@@ -56,7 +56,7 @@ export class KafkaSource implements ConnectorDriver {
   }
 
   async open(events: DestinationEvents): Promise<Destination> {
-    const { topics } = this.#definition
+    const { topics, timeoutMs } = this.#definition
     const context = this.#context
     const describe = (error: unknown): string => describeError(error, topics.join(' or '))
     const lose = (error: unknown): void => events.lost(describe(error))
@@ -90,7 +90,7 @@ export class KafkaSource implements ConnectorDriver {
       await importer.connected
       const group = new KafkaGroup(consumer, this.#definition, this.#knownTopics, context)
       await group.refresh()
-      const reader = new KafkaReader({ consumer, group, fetchPool, counters: this.imports, context })
+      const reader = new KafkaReader({ consumer, group, fetchPool, timeoutMs, counters: this.imports, context })
       this.#consume({ reader, importer, ended: ending.signal }).catch(lose)
       return { ...NO_OUTPUT, close }
     } catch (error) {
@@ -114,7 +114,7 @@ export class KafkaSource implements ConnectorDriver {
       }),
       fetchPool: new kafka.ConnectionPool(clientId, {
         ...connection,
-        requestTimeout: timeoutMs + FETCH_WAIT_MS,
+        requestTimeout: NO_REQUEST_TIMEOUT,
       }),
     }
   }

@@ -9,6 +9,7 @@ import { networkClientId } from '../../../core/in-process.ts'
 import type { ConnectorMessage } from '../../../core/ports/connectors.ts'
 import { propertiesOf } from '../../mqtt/wire/message-properties.ts'
 import { isIdKey, readTable, replayKeyOf, type Layout, type Table } from './postgres-table.ts'
+import { queryWithUpload } from './postgres-upload.ts'
 import { encodeRows, ValueError } from './postgres-values.ts'
 
 const BYTEA_OID = 17
@@ -85,8 +86,7 @@ export class Inserter {
   async #insert(batch: readonly ConnectorMessage[], conflictClause: string): Promise<boolean> {
     const client = this.#client
     const insert = async (): Promise<number> =>
-      (await client.query(`${this.#statement} ${conflictClause}`, await this.#parametersOf(batch)))
-        .rowCount ?? 0
+      queryWithUpload(client, `${this.#statement} ${conflictClause}`, await this.#parametersOf(batch))
     const isComplete = (count: number): boolean => count >= batch.length || conflictClause !== ''
     if (this.#begin === undefined) {
       if (isComplete(await insert())) return true

@@ -1,4 +1,5 @@
 /** Connects to PostgreSQL, and translates its errors for the sender. */
+import type { Socket } from 'node:net'
 import pg from 'pg'
 import type {
   Destination,
@@ -7,6 +8,7 @@ import type {
   SendResult,
 } from '../../../core/ports/connectors.ts'
 import { connectPostgres, describePostgresError } from '../../postgres/postgres-connect.ts'
+import { SocketProgress } from '../../system/socket-progress.ts'
 import { readTls } from '../types/read-tls.ts'
 import { Inserter } from './postgres-inserter.ts'
 import { faultsOf, layoutOf, type Layout } from './postgres-table.ts'
@@ -70,6 +72,7 @@ export async function open(
     throw new Error(`${name}: ${describe(error)}`, { cause: error })
   }
   isOpen = true
+  events.watchProgress?.(new SocketProgress().add(client.connection.stream as Socket).read)
   return {
     limits,
     async send(batch) {

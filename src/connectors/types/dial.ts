@@ -3,6 +3,7 @@ import { connect as connectTls } from 'node:tls'
 import type { Dial } from '../../../core/ports/bridges.ts'
 import { ReadBuffers } from '../../listeners/read-buffers.ts'
 import { SocketStream } from '../../listeners/socket-stream.ts'
+import { SocketProgress } from '../../system/socket-progress.ts'
 import { readTls } from './read-tls.ts'
 
 export const dial: Dial = async (url, { tls = {}, timeoutMs }, context) => {
@@ -28,7 +29,8 @@ export const dial: Dial = async (url, { tls = {}, timeoutMs }, context) => {
     })
     socket.once(isTls ? 'secureConnect' : 'connect', () => {
       socket.setTimeout(0)
-      resolve(new SocketStream(socket, new ReadBuffers()))
+      const progress = new SocketProgress().add(socket).read
+      resolve(Object.assign(new SocketStream(socket, new ReadBuffers()), { progress }))
     })
   })
 }

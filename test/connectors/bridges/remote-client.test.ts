@@ -21,6 +21,9 @@ class Script {
   readonly broker: MemoryStream
   lost: RemoteError | undefined
 
+  /** What the stream reports as its progress, if a test sets it. */
+  streamProgress: number | undefined
+
   constructor() {
     const [own, broker] = MemoryStream.pair(this.clock)
     const packets = parser(V5).on('packet', packet => this.packets.push(packet))
@@ -28,7 +31,7 @@ class Script {
     broker.listen({ onData: chunk => void packets.parse(chunk as Buffer), onDrain() {}, onClose() {} })
     const session = { clientId: 'c', sessionExpirySeconds: 0, keepAliveSeconds: 10 }
     this.client = new RemoteClient(
-      own,
+      Object.assign(own, { progress: () => this.streamProgress as number }),
       this.clientClock,
       { ...session, version: 5, inflightMax: 100, timeoutMs: 5000 },
       {
@@ -142,6 +145,38 @@ describe('the MQTT client of bridges and links', () => {
     await script.clock.advance(2000)
     assert.deepEqual(script.results, [script.lost])
     assert.equal(script.lost?.isMessageSuspect, false)
+  })
+
+  it('waits for responses while a large message is leaving, and times out once it stalls', async () => {
+    const script = await Script.connected()
+    await script.publish('large')
+    for (let second = 0; second < 30; second++) {
+      script.streamProgress = second
+      await script.clock.advance(1000)
+    }
+    assert.equal(script.results.length, 0)
+    await script.clock.advance(5500)
+    assert.match(script.lost?.message ?? '', /has not responded/)
+  })
+
+  it('counts inbound messages as progress of an unacknowledged one, until a ping has overtaken it', async () => {
+    const script = await Script.connected()
+    const advancesWith = async (bytes: Uint8Array): Promise<boolean> => {
+      const before = script.client.progress()
+      script.broker.write(bytes)
+      await script.clock.advance(0)
+      const hasAdvanced = script.client.progress() !== before
+      await script.clock.advance(0)
+      return hasAdvanced
+    }
+    const inbound = generate({ ...incoming, payload: 'inbound' }, V5)
+    await script.publish('out')
+    assert.equal(await advancesWith(inbound), true)
+    assert.equal(script.packets.at(-1)?.cmd, 'pingreq')
+    assert.equal(await advancesWith(inbound), true)
+    await script.reply({ cmd: 'pingresp' })
+    assert.equal(await advancesWith(inbound), false)
+    assert.equal(await advancesWith(inbound.subarray(0, 5)), true, 'a part of one large packet')
   })
 
   it('reads PUBACKs while incoming messages wait for their acknowledgement', async () => {
