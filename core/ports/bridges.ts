@@ -87,4 +87,8 @@ export function readsRetained(definition: ConnectorDefinition | undefined): bool
 }
 
 /** Resolves when the connection is open and, for `mqtts://`, the server's certificate is verified. */
-export type Dial = (url: string, definition: RemoteDefinition, context: DriverContext) => Promise<RemoteStream>
+export type Dial = (
+  url: string,
+  definition: RemoteDefinition,
+  context: DriverContext,
+) => Promise<RemoteStream>

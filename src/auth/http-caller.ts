@@ -162,7 +162,14 @@ export class HttpCaller {
     onUpload?: OutgoingRequest['onUpload'],
   ): Promise<Pick<HttpResponse, 'status' | 'headers'> & Pick<IncomingResponse, 'body'>> {
     const response = await this.#client
-      .request({ url: new URL(url), method: body === undefined ? 'GET' : 'POST', headers, body, signal, onUpload })
+      .request({
+        url: new URL(url),
+        method: body === undefined ? 'GET' : 'POST',
+        headers,
+        body,
+        signal,
+        onUpload,
+      })
       .catch(throwUnreachable)
     return { status: response.statusCode, headers: response.headers, body: response.body }
   }

@@ -128,7 +128,8 @@ export class PublishIngress {
   #sizeFaultOf({ isImport }: PublishSource, message: Publication): string | undefined {
     const byteCount = this.#encoder.measure(message, 5, message.qos)
     if (isImport === true) {
-      const fits = byteCount <= limits.importedPacketBytesMax && message.payload.length <= limits.packetBytesMax
+      const fits =
+        byteCount <= limits.importedPacketBytesMax && message.payload.length <= limits.packetBytesMax
       return fits ? undefined : `its ${byteCount} bytes exceed the maximum of 16 MiB`
     }
     const { packetBytesMax } = this.#services.options

@@ -37,8 +37,20 @@ export const sources = {
     retainRefusal: 'acknowledged',
     queueRefusal: 'unretained',
   },
-  bridge: { kind: 'bridge', isImport: true, message: 'new', retainRefusal: 'acknowledged', queueRefusal: 'unretained' },
-  kafka: { kind: 'kafka', isImport: true, message: 'new', retainRefusal: 'acknowledged', queueRefusal: 'unretained' },
+  bridge: {
+    kind: 'bridge',
+    isImport: true,
+    message: 'new',
+    retainRefusal: 'acknowledged',
+    queueRefusal: 'unretained',
+  },
+  kafka: {
+    kind: 'kafka',
+    isImport: true,
+    message: 'new',
+    retainRefusal: 'acknowledged',
+    queueRefusal: 'unretained',
+  },
   embedded: { kind: 'embedded', message: 'new', retainRefusal: 'acknowledged', queueRefusal: 'unretained' },
   /** The `publish` that the hooks are given. Its messages pass the rules, but not `onPublish`. */
   hook: { kind: 'embedded', message: 'new', retainRefusal: 'acknowledged', queueRefusal: 'unretained' },

@@ -10,7 +10,13 @@ import { handleOf } from './socket-internals.ts'
 const IPPROTO_TCP = 6
 const TCP_INFO = 11
 /** Offsets in Linux's `struct tcp_info`. */
-const field = { bytesAcked: 120, bytesReceived: 128, notSentBytes: 144, bytesSent: 200, bytesRetransmitted: 208 }
+const field = {
+  bytesAcked: 120,
+  bytesReceived: 128,
+  notSentBytes: 144,
+  bytesSent: 200,
+  bytesRetransmitted: 208,
+}
 const INFO_BYTES = 216
 /** Acknowledgements count only while more than this is outstanding, because the kernel of a frozen peer also acknowledges small packets. */
 const OUTSTANDING_BYTES_MIN = 2048

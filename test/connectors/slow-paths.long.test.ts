@@ -100,7 +100,13 @@ describe('a transfer that takes longer than the timeout', function () {
     const sizes: number[] = []
     await source.node.subscribe('in', ({ payload }) => void sizes.push(payload.length))
     const brokers = [`127.0.0.1:${proxy.port}`]
-    const reading = { type: 'kafka-source', brokers, topics: ['inbound'], mqttTopic: '${key}', start: 'earliest' }
+    const reading = {
+      type: 'kafka-source',
+      brokers,
+      topics: ['inbound'],
+      mqttTopic: '${key}',
+      start: 'earliest',
+    }
     await source.apply('in', { ...reading, timeoutMs, deadLetters: undefined })
     await source.until('in', () => sizes.length > 0)
     assert.deepEqual(sizes, [LARGE.length])

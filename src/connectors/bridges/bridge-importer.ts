@@ -116,7 +116,9 @@ export class BridgeImporter {
         // Keep PUBACKs in order [MQTT-4.6.0-2]: the PUBACK of a message dropped just before may not have been sent yet.
         if (qos > 0) await previous
         // PUBACK cannot carry 0x95 Packet too large.
-        acknowledge(refusal?.reasonCode === reason.packetTooLarge ? reason.implementationSpecificError : undefined)
+        acknowledge(
+          refusal?.reasonCode === reason.packetTooLarge ? reason.implementationSpecificError : undefined,
+        )
       },
       (error: unknown) => this.#lose(errorMessage(error)),
     )

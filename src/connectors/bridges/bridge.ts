@@ -246,7 +246,11 @@ export class Bridge implements ConnectorDriver {
     return message.qos === 0 || this.#topics.toRemote(message.topic)?.qos === 0
   }
 
-  #translate(message: ConnectorMessage, retained: RetainedReconciliation, packetBytesMax: number): Translation {
+  #translate(
+    message: ConnectorMessage,
+    retained: RetainedReconciliation,
+    packetBytesMax: number,
+  ): Translation {
     const { protocolVersion, forwardRetain } = this.#definition
     retained.sending(message)
     let route = this.#routes.get(message.topic)
@@ -255,7 +259,8 @@ export class Bridge implements ConnectorDriver {
       this.#routes.set(message.topic, (route = this.#routeOf(message.topic)))
     }
     if ('outcome' in route) return route
-    if (protocolVersion !== '5' && !this.#offers.bridgeFlag) this.#loops.expectEcho(route.topic, message.payload)
+    if (protocolVersion !== '5' && !this.#offers.bridgeFlag)
+      this.#loops.expectEcho(route.topic, message.payload)
     const retain = forwardRetain && message.retain && this.#ledger.mayRetain(message)
     const isMarked = this.#loops.hasRoomForMarkers(message, packetBytesMax)
     const isPlain = (message.properties === undefined && isMarked) || protocolVersion !== '5'

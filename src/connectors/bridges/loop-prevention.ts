@@ -63,7 +63,10 @@ export class LoopPrevention {
   /** False if the message with its markers exceeds the remote broker's limit. It is then sent without them. */
   hasRoomForMarkers(message: ConnectorMessage, packetBytesMax: number): boolean {
     const { payload, properties, expiresInMs: expiresAtMs } = message
-    if (payload.length + (properties?.length ?? 0) + 3 * message.topic.length + GROWTH_BYTES_MAX < packetBytesMax)
+    if (
+      payload.length + (properties?.length ?? 0) + 3 * message.topic.length + GROWTH_BYTES_MAX <
+      packetBytesMax
+    )
       return true
     const { topic, qos } = this.#topics.toRemote(message.topic) ?? message
     const marked = { topic, qos, payload, properties: this.markOutbound(message, topic), expiresAtMs }

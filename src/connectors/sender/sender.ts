@@ -175,7 +175,12 @@ export class Sender {
   }
 
   async #open(): Promise<void> {
-    const connection: Connection = { destination: undefined, progress: undefined, batches: [], timeout: undefined }
+    const connection: Connection = {
+      destination: undefined,
+      progress: undefined,
+      batches: [],
+      timeout: undefined,
+    }
     this.#connection = connection
     const startTimeout = (): void =>
       this.#startTimeout(connection, 'no connection', this.#options.timeoutMs, error =>

@@ -28,7 +28,11 @@ const RESPONSE_LENGTH_MAX = 16_384
 const SENDER_LEAD_MS = 1000
 const NEWLINE = Buffer.from('\n')
 
-export async function open(sink: HttpSink, context: DriverContext, events: DestinationEvents): Promise<Destination> {
+export async function open(
+  sink: HttpSink,
+  context: DriverContext,
+  events: DestinationEvents,
+): Promise<Destination> {
   const { url, secretFile, tls, format = 'envelope' } = sink
   const { clock, random, cluster } = context
   const key = secretFile === undefined ? undefined : signingKey(await context.readSecret(secretFile))

@@ -98,8 +98,16 @@ export class KafkaCluster {
   ): Promise<PartitionResponse[]> {
     const { apis } = this.#contact ?? fail('Kafka has not been contacted')
     this.#options.uploads.add(connection.socket)
-    const request = apis.produce.async(connection, kafka.ProduceAcks.ALL, replicationTimeoutMs, records, options)
-    const response = await this.#timed(connection, request).catch(responseOf<kafkaApis.produceV11.ProduceResponse>)
+    const request = apis.produce.async(
+      connection,
+      kafka.ProduceAcks.ALL,
+      replicationTimeoutMs,
+      records,
+      options,
+    )
+    const response = await this.#timed(connection, request).catch(
+      responseOf<kafkaApis.produceV11.ProduceResponse>,
+    )
     return (response as kafkaApis.produceV11.ProduceResponse).responses.flatMap(
       topic => topic.partitionResponses,
     )

@@ -60,7 +60,12 @@ export async function open(
   }
 }
 
-async function openProducer(sink: KafkaSink, topic: string, uploads: SocketProgress, context: DriverContext): Promise<KafkaProducer> {
+async function openProducer(
+  sink: KafkaSink,
+  topic: string,
+  uploads: SocketProgress,
+  context: DriverContext,
+): Promise<KafkaProducer> {
   const { compression, timeoutMs } = sink
   const connection = await connectionOptions(sink, context)
   const cluster = new KafkaCluster({ ...connection, topic, timeoutMs, uploads }, context.clock)

@@ -90,7 +90,14 @@ export class KafkaSource implements ConnectorDriver {
       await importer.connected
       const group = new KafkaGroup(consumer, this.#definition, this.#knownTopics, context)
       await group.refresh()
-      const reader = new KafkaReader({ consumer, group, fetchPool, timeoutMs, counters: this.imports, context })
+      const reader = new KafkaReader({
+        consumer,
+        group,
+        fetchPool,
+        timeoutMs,
+        counters: this.imports,
+        context,
+      })
       this.#consume({ reader, importer, ended: ending.signal }).catch(lose)
       return { ...NO_OUTPUT, close }
     } catch (error) {

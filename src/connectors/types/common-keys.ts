@@ -56,7 +56,9 @@ export const commonKeys = {
   timeoutMs: milliseconds
     .min(100)
     .default(30_000)
-    .describe('time without progress while connecting or awaiting an acknowledgement; after it the connector reconnects'),
+    .describe(
+      'time without progress while connecting or awaiting an acknowledgement; after it the connector reconnects',
+    ),
 }
 
 /** A connector type with its configuration keys. The schema needs a literal `type`, and must accept its own output. */

@@ -20,7 +20,7 @@ import type { Session } from '../session/session.ts'
 
 export interface ClaimingConnection extends ClientIdentity, Responder, Closable, ConnectAttempt {
   state: ConnectionState
-  readonly link: { readonly greeting: string } | undefined
+  readonly link: { readonly greeting: string; readonly packetBytesMax: number } | undefined
   readonly isBridge: boolean
   /** True if the unprocessed input includes a PUBLISH. */
   readonly hasBufferedPublish: boolean

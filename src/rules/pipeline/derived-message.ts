@@ -30,7 +30,8 @@ export function derive(
   const byteCount = encoder.measure(message, 5, message.qos)
   if (byteCount <= limits.packetBytesMax) return message
   const isLargeImport = encoder.measure(original, 5, qos) > limits.packetBytesMax
-  const fits = byteCount <= fixedLimits.importedPacketBytesMax && message.payload.length <= fixedLimits.packetBytesMax
+  const fits =
+    byteCount <= fixedLimits.importedPacketBytesMax && message.payload.length <= fixedLimits.packetBytesMax
   if (isLargeImport && fits) return message
   throw new Error(`the new message has ${byteCount} bytes, more than mqtt.packetBytesMax`)
 }

@@ -19,7 +19,12 @@ describe('large messages on bridges and links', () => {
   })
 
   async function bridge(from: Region, to: Region, direction: string): Promise<void> {
-    await from.apply({ name: to.name, type: 'mqtt', urls: to.urls, topics: [{ filter: 'fleet/#', direction }] })
+    await from.apply({
+      name: to.name,
+      type: 'mqtt',
+      urls: to.urls,
+      topics: [{ filter: 'fleet/#', direction }],
+    })
     await regions.pass(2)
   }
 
