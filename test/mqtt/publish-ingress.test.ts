@@ -154,7 +154,11 @@ describe('PublishIngress', function () {
     ['a wildcard in the topic', { topic: 'a/+' }, ['transfer']],
     ['a topic below $SYS', { topic: '$SYS/forged' }, ['transfer']],
     ['too many topic levels', { topic: 'a/'.repeat(200) }, ['failedNodeWill', ...queues]],
-    ['an oversized payload', { payload: Buffer.alloc(2 ** 21) }, ['failedNodeWill', ...queues]],
+    [
+      'an oversized payload',
+      { payload: Buffer.alloc(2 ** 21) },
+      ['bridge', 'link', 'failedNodeWill', ...queues],
+    ],
     // MQTT 3 and the admin API cannot declare a payload format.
     [
       'invalid UTF-8',
