@@ -23,6 +23,7 @@ export const programs = {
   nft: 'nftables',
   chromium: 'chromium',
   webhook: 'webhook',
+  xfs_io: 'xfsprogs',
 } as const
 
 export type Program = keyof typeof programs

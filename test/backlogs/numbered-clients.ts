@@ -4,6 +4,7 @@ import { PacketSocket } from '../durability/packet-socket.ts'
 import { until } from '../support/polling.ts'
 
 const WINDOW = 500
+const PUBLISH_INTERVAL_MS = 10
 const PING_INTERVAL_MS = 50
 
 interface SessionOptions {
@@ -70,6 +71,58 @@ export async function publishNumbers(
   socket.drop()
 }
 
+/** Publishes increasing numbers at QoS 1, and continues on each new connection with the first one that was not acknowledged. */
+export class NumberedPublisher {
+  /** All numbers below this one are acknowledged. */
+  acknowledged = 0
+  readonly #topic: string
+  readonly #padding: Buffer
+  #longestWaitMs = 0
+  #socket: PacketSocket | undefined
+  #timer: NodeJS.Timeout | undefined
+
+  constructor(topic: string, padding: Buffer) {
+    this.#topic = topic
+    this.#padding = padding
+  }
+
+  /** Publishes until `stop` or a refusal: one message per interval, or as fast as they are acknowledged. */
+  async start(target: string, { isPaced = true } = {}): Promise<void> {
+    const sentAtMs: number[] = []
+    const options = { isClean: true, expirySeconds: 0 }
+    const { socket } = await connect(target, this.#topic, options, (packet, socket) => {
+      if (packet.cmd !== 'puback' || socket.isClosed) return
+      if ((packet.reasonCode ?? 0) >= 0x80) return this.stop()
+      this.acknowledged++
+      this.#longestWaitMs = Math.max(this.#longestWaitMs, performance.now() - sentAtMs.shift()!)
+    })
+    const send = (): void => {
+      const number = this.acknowledged + sentAtMs.length
+      const payload = Buffer.concat([Buffer.from(String(number).padEnd(16)), this.#padding])
+      const header = { topic: this.#topic, messageId: 1 + (number % 65_535), dup: false, retain: false }
+      socket.send({ cmd: 'publish', ...header, payload, qos: 1 })
+      sentAtMs.push(performance.now())
+    }
+    this.#socket = socket
+    this.#timer = setInterval(() => {
+      const count = Math.min(isPaced ? 1 : WINDOW, WINDOW - sentAtMs.length)
+      for (let i = 0; i < count; i++) send()
+    }, PUBLISH_INTERVAL_MS)
+  }
+
+  stop(): void {
+    clearInterval(this.#timer)
+    this.#socket?.drop()
+  }
+
+  /** Returns the longest wait for a PUBACK since the last call. */
+  takeLongestWaitMs(): number {
+    const longestMs = this.#longestWaitMs
+    this.#longestWaitMs = 0
+    return longestMs
+  }
+}
+
 /** A subscriber with a persistent session. */
 export class NumberedSubscriber {
   /** The count of distinct numbers that have arrived. */
@@ -123,6 +176,15 @@ export class NumberedSubscriber {
       if (isClosed()) throw new Error(`${this.#clientId} was disconnected after ${before} messages`)
       await until(() => this.count > before || isClosed(), `${this.#clientId} has over ${before} messages`)
     }
+  }
+
+  /** Like `received`, for all numbers below `end`, whichever others arrive too. */
+  async receivedBelow(end: number): Promise<void> {
+    await this.received(end)
+    await until(
+      () => !this.#seen.subarray(0, end).includes(0),
+      `${this.#clientId} has all numbers below ${end}`,
+    )
   }
 
   #take(number: number): void {
