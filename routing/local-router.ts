@@ -362,7 +362,12 @@ export class LocalRouter {
    */
   offerToQueue(publication: Publication, sender: Sender | undefined): number | undefined {
     const { id } = publication
-    if (id === undefined || (this.#isQueueFull(publication) && !this.seen.has(id))) return undefined
+    if (id === undefined) return undefined
+    if (this.#isQueueFull(publication) && !this.seen.has(id)) {
+      if (sender !== undefined)
+        for (const { subscriber } of this.#index.match(publication.topic)) subscriber.noteRefused?.(id)
+      return undefined
+    }
     const before = this.journal.appended
     const matchCount = this.deliverOnce(publication, id, sender)
     const { appended } = this.journal

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { NEVER_EXPIRES } from '../../core/limits.ts'
 import { queueClientId } from '../../core/queues/queue-names.ts'
 import { RECEIVE_MAX } from '../../sim/clients/connect-packet.ts'
 import type { SimNode } from '../../sim/world/sim-node.ts'
@@ -93,6 +94,47 @@ describe('A durable queue', () => {
 
     assert.deepEqual(world.receivedBy('consumer'), ['p-1'])
   })
+
+  for (const refusers of [['node-1', 'node-2'], ['node-2']])
+    it(`stores an acknowledged message once that ${refusers.length === 2 ? 'both owners have' : 'the new owner has'} refused during a migration`, async () => {
+      const world = await ClusterWorld.start(1, { nodes: 4 })
+      const partitionOn = (nodeId: string) =>
+        brokerOf(world.node(nodeId)).mqtt.sessions.held.get(queueClientId('jobs'))
+      await resultOf(
+        world,
+        brokerOf(world.node('node-1')).features.queues.declare({ ...defaults, name: 'jobs' }),
+      )
+      await world.clock.advance(1000)
+      await migratePartitions(world, 'node-1')
+      await world.subscribe('bystander', 'node-1', 'other')
+      const publisher = await world.connect('p', 'node-0')
+
+      // The old owner keeps its routes until node-3 has responded too.
+      world.conditions.block('node-3', 'node-1')
+      void brokerOf(world.node('node-2')).mqtt.sessions.tails.adopt(
+        queueClientId('jobs'),
+        NEVER_EXPIRES,
+        'node-1',
+      )
+      await world.clock.advance(500)
+      // The refusals are delayed, so node-0 acknowledges from its outbox. The later message raises the old owner's watermark.
+      for (const nodeId of refusers) {
+        partitionOn(nodeId)!.hasRoomFor = () => false
+        world.conditions.block(nodeId, 'node-0')
+      }
+      publisher.publish('$queue/jobs/key', 1)
+      publisher.publish('other', 1)
+      await advanceUntil(world, () => publisher.outstanding === 0)
+      for (const nodeId of refusers)
+        assert.equal(brokerOf(world.node(nodeId)).parts.forwarder.receiver.stats.refused, 1)
+      world.conditions.unblock('node-3', 'node-1')
+      await advanceUntil(world, () => partitionOn('node-1') === undefined)
+      for (const nodeId of refusers) world.conditions.unblock(nodeId, 'node-0')
+      await world.subscribe('consumer', 'node-3', '$queue/jobs')
+      await world.clock.advance(10_000)
+
+      assert.deepEqual(world.receivedBy('consumer'), ['p-1'])
+    })
 
   it('keeps its order if an admin request completes on its owner while that node is stopping', async () => {
     const world = await ClusterWorld.start(1)
