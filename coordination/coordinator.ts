@@ -203,6 +203,7 @@ export class Coordinator {
         liveIncarnation,
         mayTakeFrom,
         isAwaited: id => liveIncarnation(id) === undefined && failureStatusOf(id) === 'failing-over',
+        isStarting: id => members().some(({ nodeId, state }) => nodeId === id && state === 'joining'),
         isOver,
         hasLeftPermanently: id => this.knownNodes.hasLeftPermanently(id),
         mayOwnUnknownSessions: id => epoch.awaited.includes(id),

@@ -18,6 +18,7 @@ import type { Registration } from '../members/registration.ts'
 import type { OwnedSessions } from './owned-sessions.ts'
 import type { SessionClaims } from './session-claims.ts'
 import { readBack, type OwnedSession } from './session-readback.ts'
+import type { CoordinationKeys } from '../records/keys.ts'
 import type { StoredOwnership } from '../records/session-record.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 import type { TakenWill } from '../wills/stored-wills.ts'
@@ -59,6 +60,7 @@ export class OwnershipCheck {
     const { epoch, claims, registration } = this.#components
     const { current } = epoch
     claims.start(registration.incarnation, current)
+    if (epoch.claimed === current) await this.#endTakenDepartures()
     const superseded = await (epoch.claimed === current
       ? this.#readBack(sessions)
       : this.#reclaimAfterAbsence())
@@ -67,6 +69,18 @@ export class OwnershipCheck {
       throw new GrapevineError('COORDINATION_UNAVAILABLE', 'the coordination store was replaced')
     this.#noteClaimed(current)
     return superseded
+  }
+
+  /** Ends the frozen sessions that were taken from earlier incarnations. Their records may no longer show that they did not migrate. */
+  async #endTakenDepartures(): Promise<void> {
+    const { store, keys, epoch, held, departures, nodeId } = this.#components
+    const frozen = held.leaving().filter(({ departure }) => departure.isHandedOver !== true)
+    if (frozen.length === 0) return
+    const { current } = epoch
+    const { entries } = await store.range(keys.lostOfNode(nodeId))
+    if (epoch.current !== current) return
+    for (const clientId of findTakenSessions(entries, keys, frozen, current).taken)
+      departures.forget(clientId, true)
   }
 
   /** See `ClusterOwnership.verifyDeferred`. Reclaiming sessions in a replaced store is left to `findLost`. */
@@ -95,12 +109,11 @@ export class OwnershipCheck {
     claims.start(incarnation, current)
     if (epoch.claimed === current) {
       this.#takenWills = await claims.wills.findTaken()
-      const prefix = keys.lostOf(nodeId, incarnation)
       const sessions = owned.list()
-      this.#lostKeys = (await store.range(prefix)).entries
-      for (const clientId of findTakenSessions(this.#lostKeys, prefix, held.leaving(), current).taken)
+      this.#lostKeys = (await store.range(keys.lostOf(nodeId, incarnation))).entries
+      for (const clientId of findTakenSessions(this.#lostKeys, keys, held.leaving(), current).taken)
         departures.forget(clientId, true)
-      const noted = findTakenSessions(this.#lostKeys, prefix, sessions, current)
+      const noted = findTakenSessions(this.#lostKeys, keys, sessions, current)
       const taken = [...noted.taken, ...(await this.#readBack(noted.uncertain))]
       // `findTakenSessions` covers only the sessions that this incarnation claimed, so compare the others on disk with their records.
       const superseded = new Set(await this.#readBack(claims.unclaimed()))
@@ -221,11 +234,12 @@ export class OwnershipCheck {
  */
 function findTakenSessions(
   entries: readonly CoordinationEntry[],
-  prefix: string,
+  keys: CoordinationKeys,
   owned: readonly OwnedSession[],
   epoch: number,
 ): { taken: ClientId[]; uncertain: OwnedSession[] } {
-  const takenAt = new Map(entries.map(({ key, modRevision }) => [key.slice(prefix.length), modRevision]))
+  const oldestFirst = entries.toSorted((a, b) => a.modRevision - b.modRevision)
+  const takenAt = new Map(oldestFirst.map(({ key, modRevision }) => [keys.clientOfLost(key), modRevision]))
   const noted = owned.filter(({ clientId }) => takenAt.has(clientId))
   const isTaken = ({ clientId, token }: OwnedSession): boolean =>
     token.epoch === epoch && (takenAt.get(clientId) ?? 0) > token.revision

@@ -9,6 +9,8 @@ export interface Liveness {
   isLive(nodeId: NodeId, incarnation: Incarnation): boolean
   /** The newest live incarnation of the node. */
   liveIncarnation(nodeId: NodeId): Incarnation | undefined
+  /** True if the node is a member that has yet to finish its start. */
+  isStarting(nodeId: NodeId): boolean
   /** False while that incarnation may hold a peer lease, and so may be serving without its member key. */
   mayTakeFrom(nodeId: NodeId, incarnation: Incarnation): boolean
   /** True if the node is down and its failover is pending. */

@@ -1,8 +1,8 @@
 /**
  * Garbage-collects the keys of ended incarnations and departed nodes in the coordination store (PROTOCOL 7.5).
  *
- * `lost/` keys tell a returning incarnation what it no longer owns; they are deleted once that incarnation has ended, and so cannot register
- * again. The death record and the witness list (`relies/`) are deleted after that, once no session record, will or peer lease
+ * `lost/` keys tell a returning or restarting node what it no longer owns; they are deleted once their incarnation has ended, and the node has
+ * read them or is not expected to. The death record and the witness list (`relies/`) are deleted once no session record, will or peer lease
  * remains. Invariant: a death record is deleted only after a complete count of the session records (`Census`) that started after the death.
  */
 import type { NodeId } from '../../core/ids.ts'
@@ -53,11 +53,19 @@ export class LeaderHousekeeping {
     const nodes = await departures.list(term)
     for (const node of nodes) if (await departures.end(term, node, census)) yield
     const deaths = [...this.#context.deaths.notes].filter(({ sinceMs }) => sinceMs <= census.startedAtMs)
-    for (const nodeId of new Set([...nodes, ...deaths].map(({ nodeId }) => nodeId)))
-      yield* this.#deleteLostKeys(term, nodeId)
+    const lastIncarnations = new Map([...deaths, ...nodes].map(node => [node.nodeId, node.incarnation]))
+    for (const [nodeId, incarnation] of lastIncarnations)
+      if (!this.#mayReadLostKeys({ nodeId, incarnation })) yield* this.#deleteLostKeys(term, nodeId)
     for (const death of deaths) yield* this.#deleteDeathRecord(term, death, census)
     for (const node of departures.dueForArchive(nodes, census))
       if (await departures.archive(term, node)) yield
+  }
+
+  /** A node reads the keys of its earlier incarnations while it starts, and may crash before it has acted on them. */
+  #mayReadLostKeys({ nodeId, incarnation: last }: IncarnationRef): boolean {
+    const { liveness } = this.#context
+    const isLive = liveness.liveIncarnation(nodeId) !== undefined
+    return isLive ? liveness.isStarting(nodeId) : !liveness.isOver(nodeId, last)
   }
 
   /** Reads by node rather than by death record, because release 0.6.0 deletes that of a drained incarnation and leaves its `lost/` keys. */

@@ -99,6 +99,10 @@ export function coordinationKeys(cluster: string) {
     lostWillsOf: (nodeId: NodeId, incarnation: Incarnation): string =>
       `${keys.lostOfNode(nodeId)}${incarnation}-wills/`,
 
+    /** Returns the client id in a key built by `lost`; undefined for one under `lostWillsOf`. */
+    clientOfLost: (key: string): ClientId | undefined =>
+      /^lost\/[^/]+\/\d+\/(.*)$/s.exec(key.slice(root.length))?.[1],
+
     lostOfNode: (nodeId: NodeId): string => `${root}lost/${nodeId}/`,
 
     /** Prefix of the handoff requests to that incarnation from nodes without a link to it (see `session-handoff.ts`). */

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { encodeIncarnation } from '../../coordination/records/incarnation-record.ts'
 import { encodeDrained } from '../../coordination/records/death-record.ts'
 import { encodeOwnership } from '../../coordination/records/session-record.ts'
 import { COMPACTION_INTERVAL_MS, KEPT_HISTORY_MS } from '../../coordination/leader/leader-compaction.ts'
@@ -485,7 +486,7 @@ describe('LeaderDuties', () => {
   })
 
   describe('housekeeping', () => {
-    it('deletes the death record (dead/) and lost/ keys of a crashed incarnation only once a newer one is registered', async () => {
+    it('deletes the death record (dead/) and lost/ keys of a crashed incarnation only once a newer one has started', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
       const { incarnation } = b
       await cluster.own(b, 'x', { expiry: 3600 })
@@ -497,7 +498,13 @@ describe('LeaderDuties', () => {
       await cluster.clock.advance(13 * MINUTE_MS)
       assert.deepEqual(cluster.keysWith('/lost/'), [lost])
       assert.equal(cluster.keysWith('/dead/').length, 1)
+      a.starting.add('b')
       await cluster.create('b').join()
+      const value = encodeIncarnation({ nonce: 'n' })
+      await cluster.write([{ type: 'put', key: cluster.keys.incarnation('b'), value }])
+      await cluster.clock.advance(13 * MINUTE_MS)
+      assert.deepEqual(cluster.keysWith('/lost/'), [lost], 'a starting node has yet to read the key')
+      a.starting.clear()
       await cluster.clock.advance(13 * MINUTE_MS)
       assert.deepEqual(cluster.keysWith('/lost/'), [])
       assert.deepEqual(cluster.keysWith('/dead/'), [])

@@ -126,6 +126,26 @@ describe('The delayed will of a frozen session whose replicated owner fails with
     assert.deepEqual(world.receivedBy('observer'), ['will:device:2'])
   })
 
+  it('is published after a restart although the node that took the session has claimed it again', async () => {
+    await beginMigration(false)
+    failOwner('restart')
+    ;(await connect(claimant, { cleanStart: true })).disconnect()
+    crash(claimant)
+    world.node(claimant).boot()
+    await connect(claimant)
+    await returnOwner()
+    assert.deepEqual(world.receivedBy('observer'), ['will:device:2'])
+  })
+
+  it('is published after a restart even if the session that replaced it has ended too', async () => {
+    await beginMigration(false)
+    failOwner('restart')
+    ;(await connect(claimant, { cleanStart: true, expirySeconds: 0 })).disconnect()
+    await world.clock.advance(5000)
+    await returnOwner()
+    assert.deepEqual(world.receivedBy('observer'), ['will:device:2'])
+  })
+
   it('stays cancelled if the session had migrated, and was taken from the owner as it returned there', async () => {
     await beginMigration(true)
     crash('node-0')

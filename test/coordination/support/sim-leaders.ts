@@ -35,6 +35,8 @@ export class SimLeader {
   mayTake = true
   /** Nodes whose failover is pending. */
   readonly awaited = new Set<NodeId>()
+  /** The live nodes that are still starting. */
+  readonly starting = new Set<NodeId>()
   /** While true, publishing a will is recorded but never completes. */
   isHolding = false
   readonly #cluster: SimLeaders
@@ -60,6 +62,7 @@ export class SimLeader {
         },
         mayTakeFrom: () => this.mayTake,
         isAwaited: id => this.awaited.has(id),
+        isStarting: id => this.starting.has(id),
         isOver: () => false,
         hasLeftPermanently: () => false,
         mayOwnUnknownSessions: () => false,
