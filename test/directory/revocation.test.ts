@@ -48,8 +48,13 @@ class Scene {
       ackTimeoutMs: 60_000,
       attemptsMax: 5,
     }
+    const reloadable: RuleSource = {
+      ...ABSTAIN,
+      judge: (...request) => this.#acl.judge(...request),
+      judgeFilter: (...request) => this.#acl.judgeFilter?.(...request) ?? 'accepted',
+    }
     this.world = await ClusterWorld.start(replicationFactor, {
-      users: { acls: [{ ...ABSTAIN, judge: (...request) => this.#acl.judge(...request) }] },
+      users: { acls: [reloadable] },
     })
     const passwordHash = PASSWORD_HASH
     await this.edit(async ({ users, roles, tenants }) => {
@@ -376,6 +381,32 @@ describe('revocation', function () {
     const topics = new Set(world.history.deliveries.map(({ topic }) => topic))
     assert.deepEqual([topics.has('kept/99'), topics.has('t/0')], [true, false])
   })
+
+  for (const event of ['restart', 'migration'])
+    it(`drops the backlog of a refused and removed subscription after a ${event}, and no other`, async () => {
+      const scene = await new Scene().start(1)
+      const { world } = scene
+      const subscriptionTo = (level: string) => ({ filter: `${level}/#`, qos: 1, barrier: 'all' }) as const
+      const client = await world.connect('c', 'node-2', { username: 'ann', answer: () => undefined })
+      for (const level of ['kept', 'left', 't']) client.subscribe(subscriptionTo(level))
+      await world.clock.advance(500)
+      // These fill the window, because the client acknowledges none.
+      await scene.publish(30, 'kept')
+      for (const level of ['left', 't']) await scene.publish(1, level)
+      const isAccepted = (filter: string): boolean => filter === 'kept/#' || filter.startsWith('left/')
+      scene.reload({ ...ABSTAIN, judgeFilter: filter => (isAccepted(filter) ? 'accepted' : 'refused') })
+      await world.clock.advance(1000)
+      for (const level of ['left', 't']) client.unsubscribe(subscriptionTo(level))
+      await world.clock.advance(500)
+      client.disconnect()
+      await world.clock.advance(500)
+      if (event === 'restart') world.node('node-2').crash('killed by the test')
+      await world.clock.advance(5000)
+      await world.connect('c', event === 'restart' ? 'node-2' : 'node-1', { username: 'ann' })
+      await world.clock.advance(5000)
+      const topics = new Set(world.history.deliveries.map(({ topic }) => topic))
+      assert.deepEqual([topics.has('kept/29'), topics.has('left/0'), topics.has('t/0')], [true, true, false])
+    })
 
   it('is not confirmed without a node that serves on peer leases, unknown to the contacted node', async () => {
     const scene = await new Scene().start(1)

@@ -20,6 +20,7 @@ export function keepsRetain({ retain }: Publication, { retainAsPublished }: Loca
 
 export abstract class SessionSending extends SessionQueue {
   abstract mayRead(topic: string, group?: string): boolean
+  protected abstract mayReadQueued(topic: string, group?: string): boolean
   abstract sizeLimit(subscriptionIdentifiers: readonly number[]): number
 
   /**
@@ -208,7 +209,7 @@ export abstract class SessionSending extends SessionQueue {
         queue.markSent()
       } else if (
         message.position < this.reauthorizeBelow &&
-        !this.mayRead(publication.topic, message.target?.group)
+        !this.mayReadQueued(publication.topic, message.target?.group)
       ) {
         this.#dropDenied(message, client)
       } else if (!(message.duplicate && this.isClient) && this.isExpired(publication)) {

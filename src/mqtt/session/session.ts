@@ -158,6 +158,18 @@ export class Session extends SessionDelivery implements LocalDelivery {
     return this.#refused === undefined || !this.#matchesOnly(this.#refused, topic, group)
   }
 
+  /**
+   * A queued message can outlive its subscription, and a restart or migration forgets that a removed subscription was refused. Such a message
+   * is therefore sent only if the client may subscribe to its topic.
+   */
+  protected mayReadQueued(topic: string, group?: string): boolean {
+    if (!this.mayRead(topic, group)) return false
+    if (!this.isClient || this.#rights.maySubscribe(topic, group)) return true
+    for (const [, subscription] of this.subscriptions)
+      if (subscription.group === group && topicMatches(subscription.filter, topic)) return true
+    return false
+  }
+
   /** True if one of the `refused` subscriptions matches the topic, and no other does. */
   #matchesOnly(
     refused: ReadonlyMap<string, LocalSubscription>,
