@@ -78,6 +78,8 @@ const LINK_MS = 2000
 export class SessionClaims {
   readonly stats: ClaimStats
   readonly wills: StoredWills
+  /** Returns sessions that `reclaimAll` must treat as unclaimed, and so reclaim under the token that they now have. May reject like it. */
+  beforeReclaim: (() => Promise<readonly ClientId[]>) | undefined
   readonly #context: ClaimsContext
   readonly #contest: ContestContext
   readonly #releases: SessionReleases
@@ -288,6 +290,7 @@ export class SessionClaims {
    * COORDINATION_UNAVAILABLE; safe to retry.
    */
   async reclaimAll(): Promise<ClientId[]> {
+    for (const clientId of (await this.beforeReclaim?.()) ?? []) this.#owned.release(clientId)
     const willOf = (clientId: ClientId, owned: OwnedRecord): Uint8Array | undefined =>
       this.wills.encodedOf(clientId, owned)
     const leaving = this.#held.leaving()

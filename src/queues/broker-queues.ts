@@ -48,6 +48,7 @@ import { queueMetrics } from './queue-metrics.ts'
 import { updatedDeclaration } from './queue-update.ts'
 import { QueueUsage } from './queue-usage.ts'
 import { partitionBalancer } from './placement/partition-balancer.ts'
+import { RivalResizes } from './placement/rival-resizes.ts'
 import { reclaimCheck } from './placement/reclaim-watch.ts'
 import { sources, type PublishSource } from '../mqtt/publish-origin.ts'
 
@@ -83,6 +84,7 @@ export class BrokerQueues implements QueueControl, Feature {
   onPartitionChanged: (name: string, dispatcher: QueueDispatcher | undefined) => void = () => undefined
   readonly #ports: QueuePorts
   readonly #usage: QueueUsage
+  readonly #rivals: RivalResizes
   #owned: OwnedQueues | undefined
   #resizer: QueueResizer | undefined
   #checkTimer: Timer | undefined
@@ -105,12 +107,15 @@ export class BrokerQueues implements QueueControl, Feature {
     this.records = new QueueRecords({
       ...ports,
       onChanged: () => {
+        this.#rivals.detectRestore()
         this.#declareMissing()
         this.#changed()
         for (const listener of this.#onKnown) listener()
         this.#loaded.resolve(true)
       },
     })
+    const held = () => ports.mqtt().sessions.held
+    this.#rivals = new RivalResizes({ records: this.records, epoch: coordinator.epoch, held })
     const links = new QueueChannel({ ...ports, channel: coordinator.channel })
     this.partitionConnections = new PartitionConnections({
       ...ports,
@@ -156,6 +161,7 @@ export class BrokerQueues implements QueueControl, Feature {
 
   /** Loads the declarations. Rejects with COORDINATION_UNAVAILABLE. */
   async load(): Promise<void> {
+    this.#ports.coordinator.ownership.claims.beforeReclaim = () => this.#rivals.yieldRecords()
     const { held } = this.#ports.mqtt().sessions
     const stored = [...held.loaded.values()].filter(session => session instanceof QueueSession)
     this.records.start(stored.flatMap(({ declaredAs }) => declaredAs?.part?.of ?? declaredAs ?? []))
@@ -164,8 +170,6 @@ export class BrokerQueues implements QueueControl, Feature {
         'COORDINATION_UNAVAILABLE',
         'could not read the queue declarations from the coordination store; check that it is reachable, then start the node again',
       )
-    const { claimed, current } = this.#ports.coordinator.epoch
-    if (claimed < current) for (const session of stored) session.yieldToRival()
   }
 
   /** Declares the configured queues and starts the periodic checks. */

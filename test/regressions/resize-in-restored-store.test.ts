@@ -163,6 +163,47 @@ describe('A queue whose last resize is missing from a restored coordination stor
     assert.equal(await consumedCount(stage, stale), 36)
   })
 
+  describe('whose holders have also spooled messages for each other', () => {
+    /** Resizes the queue without the first node, takes the others down, and starts the first on the restored store. */
+    async function loseResize(stage: Stage, takeDown: (node: SimNode) => void): Promise<void> {
+      const [stale, first, second] = stage.world.nodes as [SimNode, SimNode, SimNode]
+      await resizeAndPublish(stage, first)
+      takeDown(second)
+      await stage.pass(20)
+      await publish(stage, await connected(stage, 'spooled', first), 'q', 12)
+      takeDown(first)
+      await stage.pass(20)
+      stage.world.replaceStore('backup')
+      await stage.boot([stale])
+    }
+
+    it('keeps its messages if they return one by one with onOwnerLost: fresh', async () => {
+      const stage = new Stage(1, 3, [], { onOwnerLost: 'fresh' })
+      const [stale, ...holders] = await startWithFirstNodeDown(stage)
+      await loseResize(stage, stop)
+      for (const node of holders) {
+        await stage.boot([node])
+        await stage.pass(20)
+      }
+      assert.equal(await consumedCount(stage, stale), 24)
+    })
+
+    for (const hidesRestore of [false, true])
+      it(`keeps its messages if they were paused during a rival resize${hidesRestore ? ', and the revisions hide the restore' : ''}`, async () => {
+        const stage = new Stage(1, 3)
+        const [stale, ...holders] = await startWithFirstNodeDown(stage)
+        stage.world.backUpStore()
+        await loseResize(stage, node => node.stop())
+        if (hidesRestore) for (let round = 0; round < 2; round++) await raiseTokens(stage)
+        assert.equal(await stage.resize('q', 4), 'resized')
+        await stage.pass(5)
+        await publish(stage, await connected(stage, 'stale', stale), 'q', 12)
+        for (const node of holders) node.continue(false)
+        await stage.pass(20)
+        assert.equal(await consumedCount(stage, stale), 36)
+      })
+  })
+
   for (const [onOwnerLost, detectsRestore] of [
     ['wait', false],
     ['fresh', true],

@@ -329,18 +329,6 @@ export class QueueSession extends Session {
   }
 
   /**
-   * Call before reclaiming the session in a replaced coordination store. A partition of a rival resize must lose the record to the declared
-   * one, whatever their tokens: as the winner it would reject the forwards pending for its own share, and the loser would look superseded.
-   */
-  yieldToRival(): void {
-    const part = this.#declaration()?.part
-    if (part === undefined || part.resizeNumber !== part.of.resizeNumber) return
-    if (this.departure !== undefined || !areRivalResizes(this.declaredAs ?? part.of, part.of)) return
-    this.token = { ...this.token, epoch: 0 }
-    this.saveRecord()
-  }
-
-  /**
    * Called when another node owns the partition. Returns true if this session must be kept, because that node created its own partition
    * in a replaced coordination store and lacks these messages. `epoch` is the store's current one.
    */
@@ -349,12 +337,12 @@ export class QueueSession extends Session {
     const queue = this.#declarations.get(this.#queueName)
     if (declaredAs === undefined || queue === undefined) return false
     const { id } = declaredAs.part?.of ?? declaredAs
-    // Even an empty partition of a rival resize may have forwards pending.
-    const isUnrelated = areRivalResizes(declaredAs, queue)
-    if (this.queue.size === 0 && !isUnrelated) return false
+    const mayHaveLostRecord = this.token.epoch < epoch
+    // Even an empty partition may have forwards pending.
+    if (this.queue.size === 0 && !mayHaveLostRecord) return false
     if (queue.former?.includes(id) === true) return false
     if (id === queue.id) {
-      if (!(this.isClaimed || isUnrelated) || this.token.epoch >= epoch) return false
+      if (!mayHaveLostRecord) return false
       // With an id of its own, the session is still recognized as an orphan after a restart.
       const { part } = declaredAs
       this.open({
@@ -383,7 +371,10 @@ export class QueueSession extends Session {
       const { id } = publication
       if (id === undefined || isTransferred(publication) || this.isMember(id.incarnation)) return false
     }
-    const declaration = this.#declaration() ?? this.declaredAs
+    const { declaredAs } = this
+    const current = this.#declaration() ?? declaredAs
+    // Until it is orphaned, a partition of a rival resize keeps the share that its route announces.
+    const declaration = current && declaredAs && areRivalResizes(declaredAs, current) ? declaredAs : current
     return declaration === undefined || (!this.#isReplaced && isFor(declaration, publication))
   }
 
