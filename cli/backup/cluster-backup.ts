@@ -25,9 +25,9 @@ interface Source {
   readonly client: AdminClient
 }
 
-interface Snapshots {
-  readonly downloads: readonly { readonly nodeId: string; readonly body: AsyncIterable<Uint8Array> }[]
-  readonly isConsistent: boolean
+interface Download {
+  readonly nodeId: string
+  readonly body: AsyncIterable<Uint8Array>
 }
 
 /** Creates `dir`, and deletes it again on failure. `adminUrls` are tried in addition to the addresses that the nodes report. */
@@ -49,7 +49,7 @@ export async function backUpCluster(
   })
   const abort = new AbortController()
   try {
-    const { downloads, isConsistent } = await withProgress(
+    const downloads = await withProgress(
       () => 'all nodes to take their snapshots together',
       takeSnapshots(sources, FIRST_PAUSE_MS, abort.signal),
     )
@@ -59,7 +59,7 @@ export async function backUpCluster(
       downloads.map(({ nodeId, body }) => saveBackup(body, nodeFile(dir, nodeId), onReceived)),
     )
     const nodes = saved.map(({ nodeId, takenAtMs, bytes }) => ({ nodeId, takenAtMs, bytes }))
-    const manifest = { cluster: cluster.cluster, isConsistent, nodes }
+    const manifest = { cluster: cluster.cluster, isConsistent: true, nodes }
     await writeManifest(dir, manifest)
     return manifest
   } catch (error) {
@@ -119,27 +119,29 @@ async function locate(
   })
 }
 
-/** Repeats with a longer pause until the snapshots are consistent. The last attempt is returned in any case. */
+/** Repeats with a longer pause until the snapshots are consistent. Throws BACKUP_FAILED if the longest pause is too short. */
 async function takeSnapshots(
   sources: readonly Source[],
   pauseMs: number,
   signal: AbortSignal,
-): Promise<Snapshots> {
+): Promise<readonly Download[]> {
   const attempt = new AbortController()
   signal.addEventListener('abort', () => attempt.abort())
   const sentMs = performance.now()
   const downloads = await Promise.all(
     sources.map(async ({ nodeId, client }) => {
       const { body, headers } = await client.download(recoveryOps.backup, { pauseMs }, attempt.signal)
-      // Version 0.2 does not pause, and sends no age.
-      const ageMs = Number(headers.get(SNAPSHOT_AGE_HEADER) ?? NaN)
+      // A snapshot whose age is missing counts as late.
+      const ageMs = Number(headers.get(SNAPSHOT_AGE_HEADER) ?? -Infinity)
       return { nodeId, body, takenAfterMs: performance.now() - ageMs - sentMs }
     }),
   )
-  const latestMs = Math.max(...downloads.map(({ takenAfterMs }) => takenAfterMs))
-  const isConsistent = downloads.length === 1 || latestMs < pauseMs
-  if (isConsistent || Number.isNaN(latestMs) || pauseMs >= BACKUP_PAUSE_MS_MAX)
-    return { downloads, isConsistent }
+  const late = downloads.filter(({ takenAfterMs }) => takenAfterMs >= pauseMs).map(({ nodeId }) => nodeId)
+  if (downloads.length === 1 || late.length === 0) return downloads
+  if (pauseMs >= BACKUP_PAUSE_MS_MAX)
+    throw backupFailed(
+      `the backup would be inconsistent: ${late.join(', ')} took no snapshot within ${pauseMs} ms, so a migrating session could be missing; retry under less load or from a machine closer to the nodes, or back up single nodes without --all`,
+    )
   attempt.abort()
   await delay(RETRY_DELAY_MS)
   return takeSnapshots(sources, pauseMs * 2, signal)

@@ -7,7 +7,7 @@ import { isInteger, listOf, objectOf, type Fields } from '../../core/json-value.
 
 export interface Manifest {
   readonly cluster: string
-  /** True if every node took its snapshot before any resumed its writes. Otherwise a migrating session can be in no file. */
+  /** True if every node took its snapshot before any resumed its writes. Only releases up to 0.7.0 wrote false. */
   readonly isConsistent: boolean
   /** `takenAtMs` is that of the file's header, and tells the file from other backups of the node. */
   readonly nodes: readonly { readonly nodeId: string; readonly takenAtMs: number; readonly bytes: number }[]

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { cp, rename, rm, writeFile } from 'node:fs/promises'
-import { setTimeout as delay } from 'node:timers/promises'
 import { SNAPSHOT_AGE_HEADER } from '../../core/backup-pause.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { AdminClient } from '../../cli/admin/admin-client.ts'
@@ -143,18 +142,25 @@ describe('a cluster backup', function () {
     assert(!existsSync(path('backup')))
   })
 
-  it('retries with a longer pause if a snapshot is late, and reports a node that cannot pause', async () => {
+  it('retries with a longer pause if a snapshot is late, and fails if no pause is long enough', async () => {
     const [a, b] = [await startOriginal('a'), await startOriginal('b')]
     const client = clientOf(b)
     const paths: string[] = []
     client.download = async (...request) => {
-      if (paths.push(requestOf(request[0], request[1]).url) > 1)
-        return { ...(await clientOf(b).download(...request)), headers: new Headers() }
-      await delay(300)
-      return clientOf(b).download(...request)
+      paths.push(requestOf(request[0], request[1]).url)
+      // A negative age moves the snapshot past every pause.
+      const headers = new Headers({ [SNAPSHOT_AGE_HEADER]: '-1000' })
+      return { ...(await clientOf(b).download(...request)), headers }
     }
-    assert.equal((await eventually(() => save(client))).isConsistent, false)
-    assert.deepEqual(paths, ['/api/v1/backup?pauseMs=250', '/api/v1/backup?pauseMs=500'])
+    await eventually(async () => {
+      paths.length = 0
+      await assert.rejects(save(client), /would be inconsistent: .*b.* within 1000 ms/)
+    })
+    assert.deepEqual(
+      paths,
+      [250, 500, 1000].map(pauseMs => `/api/v1/backup?pauseMs=${pauseMs}`),
+    )
+    assert(!existsSync(path('backup')))
 
     const download = (pauseMs: number, signal?: AbortSignal) =>
       clientOf(a).download(recoveryOps.backup, { pauseMs }, signal)

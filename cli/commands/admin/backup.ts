@@ -5,7 +5,7 @@ import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { backUpCluster } from '../../backup/cluster-backup.ts'
 import { saveBackup } from '../../backup/save-backup.ts'
 import { defineCommand, requiredText, TEXT, toggle, type ArgumentsOf } from '../../define-command.ts'
-import { say, UsageError } from '../../errors.ts'
+import { UsageError } from '../../errors.ts'
 import { progressBar } from '../../progress-bar.ts'
 import { printResult } from '../../io.ts'
 import { mebibytes } from '../../views/table.ts'
@@ -47,10 +47,6 @@ async function saveCluster(argv: BackupArguments): Promise<void> {
   const manifest = await showingBytes(onReceived =>
     backUpCluster(adminClient(argv), argv.file, urls, onReceived),
   )
-  if (!manifest.isConsistent)
-    say(
-      'warning: the snapshots were not taken together, because a node responds slowly or runs version 0.2; a session that changed nodes at that moment may be missing',
-    )
   printResult(argv, { directory: argv.file, ...manifest }, ({ cluster, nodes }) =>
     [
       `saved a backup of cluster ${cluster} (${counted(nodes.length, 'node')}) to ${argv.file}`,
