@@ -30,6 +30,13 @@ export interface ByteStream {
   end(): void
   /** Closes immediately, and discards pending writes. */
   destroy(): void
+  /**
+   * Has the system probe the peer while the connection is idle, and close the stream if the peer has vanished. `idleSecondsMax` is the
+   * operator's time until the first probe, or 0.
+   */
+  probeWhenIdle?(idleSecondsMax: number): void
+  /** Call periodically with the time since the last call. A stream that may pass through an HTTP proxy then keeps itself from being idle. */
+  heartbeat?(elapsedMs: number): void
   /** Call once, before the first event. */
   listen(listener: ByteStreamListener): void
 }

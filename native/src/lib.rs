@@ -33,7 +33,7 @@ use handshake_pool::HandshakePool;
 
 /// Raise it, here and in `addon.ts`, with every change to the interface.
 #[napi]
-pub const INTERFACE_VERSION: u32 = 2;
+pub const INTERFACE_VERSION: u32 = 3;
 
 #[napi(object, object_from_js = false)]
 #[derive(Default)]
@@ -153,6 +153,29 @@ impl Engine {
     #[napi(catch_unwind)]
     pub fn set_reading(&mut self, fd: i32, is_reading: bool) -> Result<()> {
         self.with(fd, |established, _| established.is_reading = is_reading)
+    }
+
+    #[napi]
+    pub fn set_keep_alive(
+        &self,
+        fd: i32,
+        idle_seconds: i32,
+        interval_seconds: i32,
+        count: i32,
+    ) -> Result<()> {
+        for (level, name, value) in [
+            (libc::IPPROTO_TCP, libc::TCP_KEEPIDLE, idle_seconds),
+            (libc::IPPROTO_TCP, libc::TCP_KEEPINTVL, interval_seconds),
+            (libc::IPPROTO_TCP, libc::TCP_KEEPCNT, count),
+            (libc::SOL_SOCKET, libc::SO_KEEPALIVE, 1),
+        ] {
+            let length = size_of_val(&value) as libc::socklen_t;
+            // SAFETY: the pointer and the length describe `value`, which outlives the call.
+            if unsafe { libc::setsockopt(fd, level, name, (&raw const value).cast(), length) } != 0 {
+                return Err(io::Error::last_os_error().into());
+            }
+        }
+        Ok(())
     }
 
     #[napi(catch_unwind)]

@@ -23,7 +23,12 @@ export const mqttSchema = section({
     .default(0)
     .meta({ unit: 'seconds' })
     .describe(
-      'maximum keep-alive in seconds for MQTT 5 clients (Server Keep Alive); 0 accepts the client’s value',
+      'maximum keep-alive in seconds; 0 accepts the client’s value. An MQTT 5 client is told (Server Keep Alive), and an MQTT 3 client is probed with TCP keep-alive after this time',
+    ),
+  webSocketHeartbeatMs: integer(0, 3_600_000)
+    .default(25_000)
+    .describe(
+      'send an empty frame to a WebSocket client after this time without output, so that proxies do not close it as idle; 0 disables it',
     ),
   packetBytesMax: integer(1024, limits.packetBytesMax)
     .default(1_048_576)

@@ -45,6 +45,8 @@ export interface UpgradeOptions {
   readonly messageBytesMax: number
   /** Addresses and networks of HTTP proxies whose X-Forwarded-For header is honoured. */
   readonly trustedProxies?: readonly string[]
+  /** Time without output after which `ByteStream.heartbeat` sends an empty frame. Default: 0, never. */
+  readonly heartbeatMs?: number
 }
 
 /** The `tls` files are validated before the port is bound. */

@@ -8,6 +8,7 @@ import type { ReadBuffers } from './read-buffers.ts'
 import { parkedInputTimes } from './parked-connections.ts'
 import { certificateOf } from './peer-certificate.ts'
 import { remoteOf } from './remote-address.ts'
+import { probeSocket } from './tcp-keep-alive.ts'
 import { sliceLargeWrites } from './write-slices.ts'
 import { keepFinalInput, handleOf, directInput, setEndListener } from '../system/socket-internals.ts'
 
@@ -87,6 +88,10 @@ export class SocketStream implements ByteStream {
     } catch {
       return 0 // the kernel's buffer is full, or the connection is broken; `socket.write` handles both
     }
+  }
+
+  probeWhenIdle(idleSecondsMax: number): void {
+    probeSocket(this.#socket, idleSecondsMax)
   }
 
   /** Starts a socket that was accepted paused, unless `pause` has been called since. */

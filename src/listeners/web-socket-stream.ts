@@ -5,6 +5,8 @@ import type { ByteStream, ByteStreamListener, PeerCertificate } from '../../core
 import { closeDeadline } from './close-deadline.ts'
 import { certificateOf } from './peer-certificate.ts'
 import { remoteOf } from './remote-address.ts'
+import { probeSocket } from './tcp-keep-alive.ts'
+import type { Heartbeat } from './web-socket-heartbeat.ts'
 import { sliceLargeWrites } from './write-slices.ts'
 import { keepFinalInput } from '../system/socket-internals.ts'
 
@@ -50,6 +52,9 @@ interface ClientWebSocket extends WebSocket {
 export class WebSocketStream implements ByteStream {
   readonly #webSocket: ClientWebSocket
   readonly #socket: Socket
+  readonly #heartbeat: Heartbeat | undefined
+  /** Time since the last output, as far as `heartbeat` has reported it. */
+  #idleMs = 0
   #listener: ByteStreamListener | undefined
   #error: string | undefined
   #isPaused = false
@@ -60,7 +65,8 @@ export class WebSocketStream implements ByteStream {
   #deadline: NodeJS.Timeout | undefined
 
   /** `socket` is the connection underlying `webSocket`. */
-  constructor(webSocket: ClientWebSocket, socket: ClientSocket) {
+  constructor(webSocket: ClientWebSocket, socket: ClientSocket, heartbeat?: Heartbeat) {
+    this.#heartbeat = heartbeat
     this.#webSocket = webSocket
     this.#socket = socket
     webSocket[STREAM] = this
@@ -104,9 +110,22 @@ export class WebSocketStream implements ByteStream {
     const webSocket = this.#webSocket
     // Data written after the close frame is never sent, but the library would count it as buffered.
     if (webSocket.readyState !== webSocket.OPEN) return false
+    this.#idleMs = 0
     sliceLargeWrites(this.#socket, bytes.length)
     webSocket.send(bytes, BINARY)
     return !this.#socket.writableNeedDrain
+  }
+
+  probeWhenIdle(idleSecondsMax: number): void {
+    probeSocket(this.#socket, idleSecondsMax)
+  }
+
+  heartbeat(elapsedMs: number): void {
+    this.#idleMs += elapsedMs
+    if (this.#heartbeat === undefined || this.#idleMs < this.#heartbeat.intervalMs) return
+    this.#idleMs = 0
+    const webSocket = this.#webSocket
+    if (webSocket.readyState === webSocket.OPEN && this.pendingBytes === 0) this.#heartbeat.send(webSocket)
   }
 
   pause(): void {

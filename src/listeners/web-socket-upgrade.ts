@@ -9,6 +9,7 @@ import type { ListenerComponents, UpgradeOptions } from './listener.ts'
 import { startsWithProxyHeader, UNEXPECTED_PROXY_HEADER } from './proxy-header.ts'
 import { remoteOf, setRemote } from './remote-address.ts'
 import { TrustedProxies } from './trusted-proxies.ts'
+import { heartbeatSelector } from './web-socket-heartbeat.ts'
 import { WebSocketStream } from './web-socket-stream.ts'
 
 const { STATUS_CODES } = process.getBuiltinModule('node:http')
@@ -28,7 +29,7 @@ export const upgradeServerOptions = {
 /** Upgrades requests for `path` that offer an MQTT subprotocol. Refuses other requests with a one-line explanation. */
 export function acceptUpgrades(
   server: Server,
-  { path, messageBytesMax, trustedProxies = [] }: UpgradeOptions,
+  { path, messageBytesMax, trustedProxies = [], heartbeatMs = 0 }: UpgradeOptions,
   { ended }: Pick<ListenerComponents, 'ended'>,
   onConnection: (stream: ByteStream) => void,
 ): void {
@@ -42,6 +43,7 @@ export function acceptUpgrades(
   }
   const webSockets = new WebSocketServer(options)
   const proxies = new TrustedProxies(trustedProxies)
+  const heartbeatFor = heartbeatSelector(heartbeatMs)
   const refuse = (socket: Socket, status: number, line: string): void => {
     ended.note('websocket', { remote: remoteOf(socket), detail: line })
     refuseUpgrade(socket, status, line)
@@ -73,7 +75,7 @@ export function acceptUpgrades(
       let isUpgraded = false
       webSockets.handleUpgrade(request, socket, head, webSocket => {
         isUpgraded = true
-        onConnection(new WebSocketStream(webSocket, socket))
+        onConnection(new WebSocketStream(webSocket, socket, heartbeatFor(request)))
       })
       // `handleUpgrade` is synchronous; if it did not call back, it has already sent an error response or destroyed the socket.
       if (!isUpgraded)

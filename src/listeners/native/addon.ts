@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { errorMessage } from '../../../core/errors.ts'
 
-const INTERFACE_VERSION = 2
+const INTERFACE_VERSION = 3
 
 export const ADDON_PATH = fileURLToPath(
   new URL(`../../../native/grapevine-tls.${process.platform}-${process.arch}.node`, import.meta.url),
@@ -55,6 +55,8 @@ export interface Engine {
   read(fd: number): Buffer | string | null
   /** Sets whether `poll` reports input. */
   setReading(fd: number, isReading: boolean): void
+  /** Enables TCP keep-alive. */
+  setKeepAlive(fd: number, idleSeconds: number, intervalSeconds: number, count: number): void
   /** `write`, `flush` and `end` return the number of bytes that the kernel has not taken yet, or -1 if the connection is broken. */
   write(fd: number, bytes: Uint8Array): number
   flush(fd: number): number

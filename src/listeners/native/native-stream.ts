@@ -3,6 +3,7 @@ import type { ByteStream, ByteStreamListener, PeerCertificate } from '../../../c
 import { closeDeadline } from '../close-deadline.ts'
 import { currentCertificate, type Presented } from '../peer-certificate.ts'
 import type { ReadBuffers } from '../read-buffers.ts'
+import { keepAliveProbes } from '../tcp-keep-alive.ts'
 import { UnsentBytes } from '../write-slices.ts'
 import type { Dispatcher } from './dispatcher.ts'
 
@@ -70,6 +71,16 @@ export class NativeStream implements ByteStream {
     if (this.pendingBytes > 0 && isAboveMark) this.#isDrainDue = true
     else if (this.pendingBytes === 0 && this.#isDrainDue) process.nextTick(wake, this) // this write flushed the backlog
     return !this.#isDrainDue
+  }
+
+  probeWhenIdle(idleSecondsMax: number): void {
+    if (this.#fd === CLOSED) return
+    const { idleSeconds, intervalSeconds, count } = keepAliveProbes(idleSecondsMax)
+    try {
+      this.#owner.dispatcher.engine.setKeepAlive(this.#fd, idleSeconds, intervalSeconds, count)
+    } catch (error) {
+      this.#close(errorMessage(error))
+    }
   }
 
   pause(): void {

@@ -99,7 +99,6 @@ export class ClientConnection
   authorization: ClientAuthorization | undefined
   /** Packet identifiers of QoS 2 messages published on this connection and not yet released. */
   openReceives: Set<number> | undefined
-  /** Topics by client-assigned alias. */
   topicAliases: Map<number, string> | undefined
   /** Set only if publish rate limits are configured and the client is not in-process. */
   throttle: PublishThrottle | undefined
@@ -194,6 +193,7 @@ export class ClientConnection
   }
 
   onInputBuffered(): void {
+    this.lastReceivedAtMs = this.#now() // a WebSocket passes nothing to `onData` until its message is complete
     this.services.room.noteStored?.()
   }
 

@@ -1,6 +1,7 @@
 /**
  * The periodic check of all connections. It closes them on CONNECT or keep-alive timeout, expired authentication, or a long node
  * suspension. It also finds unresponsive subscribers and long pauses, so that the publish path need not read the clock for either.
+ * It drives the streams' heartbeats too, which saves a timer per connection.
  */
 import { limits } from '../../../core/limits.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
@@ -37,7 +38,9 @@ export class ConnectionWatch {
     const [nowMs, wallMs] = [clock.now(), clock.wallNow()]
     for (const connection of this.#connections) {
       if (this.#timeoutOf(connection, nowMs, wallMs) !== undefined) this.#paceClose(connection)
-      if (connection.state !== 'connected' || connection.isSuspended) continue
+      if (connection.state !== 'connected') continue
+      connection.stream.heartbeat?.(this.#intervalMs)
+      if (connection.isSuspended) continue
       if (connection.isReading) this.#sampleProgress(connection)
       else if (nowMs - connection.lastReceivedAtMs >= this.#intervalMs) connection.onLongPause()
     }

@@ -444,6 +444,10 @@ export class SessionEstablisher {
     this.#services.presence?.connected(request)
     automatic?.confirm()
     sendPendingRetained(connection, session)
+    const { keepAliveMax } = this.#services.options
+    // Only an MQTT 3 client can exceed the maximum, because it cannot be told a shorter keep-alive.
+    if (request.keepAliveSeconds === 0 || (keepAliveMax > 0 && request.keepAliveSeconds > keepAliveMax))
+      stream.probeWhenIdle?.(keepAliveMax)
     // `established` processes the packets that followed CONNECT, so it must come after the connect events.
     connection.established(session, {
       silenceMaxMs: request.keepAliveSeconds * 1500, // [MQTT-3.1.2-22]

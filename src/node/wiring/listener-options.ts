@@ -13,7 +13,7 @@ type ListenerSection = Pick<
 
 /** Returns all client listeners: plain MQTT first, and `mqtt.listeners` last. The address of the first is advertised to other nodes. */
 export function listenerOptions({ mqtt }: Pick<NodeConfig, 'mqtt'>): ListenerOptions[] {
-  const { host, port, ws, wss } = mqtt
+  const { host, port, ws, wss, webSocketHeartbeatMs: heartbeatMs } = mqtt
   const messageBytesMax = Math.max(mqtt.packetBytesMax, limits.connectPacketBytesMax)
   const tls = { ...mqtt.tls, certFile: mqtt.tls.certFile ?? '', keyFile: mqtt.tls.keyFile ?? '' }
   const sections: readonly ListenerSection[] = [
@@ -31,7 +31,7 @@ export function listenerOptions({ mqtt }: Pick<NodeConfig, 'mqtt'>): ListenerOpt
     if (section.ws === undefined)
       return [secure ? { protocol: 'mqtts', ...address, tls: secure } : { protocol: 'mqtt', ...address }]
     const { trustedProxies = mqtt.trustedProxies } = section
-    const upgrade = { ...address, path: section.ws.path, messageBytesMax, trustedProxies }
+    const upgrade = { ...address, path: section.ws.path, messageBytesMax, trustedProxies, heartbeatMs }
     return [secure ? { protocol: 'wss', ...upgrade, tls: secure } : { protocol: 'ws', ...upgrade }]
   })
 }
