@@ -15,6 +15,7 @@ const QUEUE_FIELDS = `
   "name": "jobs", "id": "q2", "former": ["q1"], "filters": ["a/#"], "maxBytes": 1, "usage": "consumed", "maxAgeMs": 2, "inflightMax": 3, "answerMs": 4,
   "attemptsMax": 5, "deliveriesMax": 6, "ackTopics": true, "ordered": true, "deadLetters": "dead", "partitions": 7,
   "formerRemoteFilters": ["b"], "revision": 8, "growth": 9, "older": {"partitions": 2, "growth": 1, "open": [0], "kept": [0, 1]},
+  "fileHistory": {"versions": ["v"], "applied": [{"name": "jobs", "fingerprint": "v"}]},
   "startedTopics": ["k/g/t"], "resizeId": "r", "retired": {"done": 1, "refused": 2, "deadLetters": 3, "dropped": 4, "expired": 5}`
 
 const SESSION_JSON = `{
@@ -52,6 +53,7 @@ const queue: Required<Omit<QueueDeclaration, 'connector' | 'part'>> = {
   partitions: 7,
   formerRemoteFilters: ['b'],
   startedTopics: ['k/g/t'],
+  fileHistory: { versions: ['v'], applied: [{ name: 'jobs', fingerprint: 'v' }] },
   revision: 8,
   resizeNumber: 9,
   resizeId: 'r',

@@ -34,7 +34,7 @@ export class ConfigDrift {
   /** Logs each new warning, and returns all. The declarations must have been loaded. */
   check(): { readonly name: string; readonly detail: string }[] {
     return [...this.#messages()].map(([name, detail]) => {
-      const fields = { event: 'config.not-applied', ...(name !== RULES_NAME && { queue: name }) }
+      const fields = { event: 'config.not-applied', ...(name !== RULES_NAME && { queue: name }) } as const
       if (!this.#logged.has(name)) this.#logger.warn(detail, fields)
       this.#logged.add(name)
       return { name: name === RULES_NAME ? 'rules' : 'configuration', detail }
