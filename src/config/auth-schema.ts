@@ -118,9 +118,9 @@ export const authSchema = section({
     .describe("format of auth.aclFile: Mosquitto's acl_file, or EMQX's acl.conf"),
   refuseUnreadable: z
     .boolean()
-    .default(false)
+    .optional()
     .describe(
-      'refuse a subscription with 0x87 Not authorized if the client may read no matching topic; otherwise it is granted and delivers nothing',
+      'refuse a subscription with 0x87 Not authorized if the client may read no matching topic; on unless set to false, which grants it and delivers nothing',
     ),
   jwt: section({
     from: z

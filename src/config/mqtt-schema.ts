@@ -54,9 +54,21 @@ export const mqttSchema = section({
   sharedAvailable: z.boolean().default(true).describe('enable shared subscriptions'),
   overlappingSubscriptions: z
     .enum(['merged', 'separate'])
-    .default('merged')
+    .default('separate')
     .describe(
       'what a client receives if several of its subscriptions match a message: merged sends one copy with all subscription identifiers and the highest QoS; separate sends one copy for each identifier, at its own QoS, which Node-RED needs on MQTT 5',
+    ),
+  onDeniedWill: z
+    .enum(['refuse', 'drop'])
+    .default('refuse')
+    .describe(
+      'action when a client may not publish its will: refuse answers the CONNECT with 0x87 Not authorized; drop accepts the client without its will',
+    ),
+  onUnsupportedPrefix: z
+    .enum(['refuse', 'accept'])
+    .default('refuse')
+    .describe(
+      'action for a subscription to $exclusive/ or $delayed/, and for a message or will to $delayed/ without a delay connector: refuse sends an error code; accept treats them as ordinary topics',
     ),
   onUnavailable: z
     .enum(['close', 'refuse'])

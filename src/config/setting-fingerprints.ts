@@ -69,6 +69,8 @@ async function comparedValue(config: NodeConfig, path: string): Promise<unknown>
   if (path === 'mqtt.listeners') return listenerOverrides(config)
   const value = valueAt(config, path)
   if (path === 'auth.bindClientIds' && value === bindsClientIdsByDefault(config.auth)) return undefined
+  // Members of release 0.7.0 announce no fingerprint for this value, which was their default.
+  if (path === 'auth.refuseUnreadable' && value === false) return undefined
   // Members of release 0.6.0 announce no fingerprint for this value.
   if (path === 'sessions.inflightMax' && value === limits.inflightDefault) return undefined
   if (typeof value === 'string' && FILE_KEYS.test(path) && !/^https?:\/\//.test(value))

@@ -14,10 +14,14 @@ export interface MqttOptions {
   readonly anonymous: boolean
   /** True to refuse a subscription if its filter is known to match no topic that the client may read (`SessionRights.mayReadSome`). */
   readonly refuseUnreadable?: boolean | undefined
+  /** Default: `refuse`. */
+  readonly onDeniedWill?: 'refuse' | 'drop'
+  /** See unsupported-prefixes.ts. Default: `refuse`. */
+  readonly onUnsupportedPrefix?: 'refuse' | 'accept'
   readonly retainAvailable: boolean
   readonly wildcardAvailable: boolean
   readonly sharedAvailable: boolean
-  /** Whether a client gets one copy of a message for all its matching subscriptions (the default), or one for each identifier. */
+  /** Whether a client gets one copy of a message for all its matching subscriptions, or one for each identifier (the default). */
   readonly overlappingSubscriptions?: 'merged' | 'separate'
   /** Prefix of the Response Information for clients that request it; empty to send none. */
   readonly responseTopicPrefix: string

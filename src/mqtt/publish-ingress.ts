@@ -37,6 +37,8 @@ import { ClientWarning } from './client-warning.ts'
 export interface QueueTopics {
   /** Handles a message to an acknowledgement topic, or refuses one to a connector's queue. Returns undefined for other messages. */
   intercept(origin: PublishOrigin, message: Publication): Refusal | 'handled' | undefined
+  /** Returns why clients cannot publish to this `$queue/…` topic at all. */
+  refusalOfTopic(topic: string): Refusal | undefined
 }
 
 interface IngressServices
@@ -63,7 +65,7 @@ export class PublishIngress {
   readonly #services: IngressServices
   readonly #space: SpaceAdmission
   readonly #undelayedLog: ClientWarning
-  /** Undefined while the cluster has no delay connector, and `$delayed/` is an ordinary prefix. */
+  /** Undefined while the cluster has no delay connector. */
   #delayed: DelayedIngress | undefined
   readonly #encoder = new PublishEncoder()
   /** The topics that each waiting publisher's message will retain. They are computed once, because a rule's topic can depend on the time. */
@@ -75,7 +77,7 @@ export class PublishIngress {
     this.#space = new SpaceAdmission(services)
     this.#undelayedLog = new ClientWarning(
       services,
-      'delayed publishing is not enabled: the message is published at once, with $delayed/ in its topic, so subscribers of the target topic do not receive it; create a connector of type delay',
+      'delayed publishing is not enabled, so subscribers of the target topic do not receive a message to $delayed/; create a connector of type delay',
       { event: 'client.delayed-publish-unsupported' },
     )
   }
@@ -103,9 +105,17 @@ export class PublishIngress {
     return request === undefined || 'reasonCode' in request ? topic : request.topic
   }
 
-  /** True if delayed publishing is enabled, and would refuse a will to this topic for its N or TOPIC. */
-  hasInvalidDelay(willTopic: string): boolean {
-    return this.#delayed?.parse({ source: sources.will }, willTopic) === refusals.invalidDelay
+  /** Returns why a will could not be published now. The hook, the rules and the limits are left until it is due. */
+  validateWill(owner: Pick<PublishOrigin, 'clientId' | 'rights'>, will: Publication): Refusal | undefined {
+    const refusal = this.validate({ ...owner, source: sources.will }, will)
+    if (refusal !== undefined) return refusal
+    if (isQueueFilter(will.topic)) return this.#services.queues?.refusalOfTopic(will.topic)
+    const lacksConnector = this.#delayed === undefined && unsupportedFeatureOf(will.topic) === 'delayed'
+    return lacksConnector && this.#refusesUndelayed ? refusals.noDelayConnector : undefined
+  }
+
+  get #refusesUndelayed(): boolean {
+    return this.#services.options.onUnsupportedPrefix !== 'accept'
   }
 
   /** Checks a message that did not arrive as a packet for the faults that decoding would find, then calls `admit`. */
@@ -320,8 +330,11 @@ export class PublishIngress {
     if (message.retain || message.topic.charCodeAt(0) === DOLLAR) {
       const outcome = this.#screen(origin, message, slot)
       if (outcome !== undefined) return outcome === 'handled' ? undefined : outcome
-      if (unsupportedFeatureOf(message.topic) === 'delayed')
+      if (unsupportedFeatureOf(message.topic) === 'delayed') {
         this.#undelayedLog.note(message.publisher, message.topic)
+        // A link or a queue passes on a message that was accepted before.
+        if (this.#refusesUndelayed && origin.source.skipsPipeline !== true) return refusals.noDelayConnector
+      }
       this.#retainAndRoute(origin, message, slot)
     } else this.#route(origin, message, slot)
     return undefined

@@ -30,6 +30,10 @@ export const refusals = {
     reason.topicNameInvalid,
     'expected $delayed/N/TOPIC, where N is at most 4294967 seconds or a Unix time that close to now, and TOPIC does not begin with $',
   ),
+  noDelayConnector: failure(
+    reason.topicNameInvalid,
+    'delayed publishing is not enabled; create a connector of type delay',
+  ),
   tooLongToDelay: refusal(
     reason.topicNameInvalid,
     'the topic, client id and user name together are too long to be delayed',

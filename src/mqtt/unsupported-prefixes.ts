@@ -1,6 +1,6 @@
 /**
- * EMQX's topic prefixes for features that this broker lacks or, without a delay connector, has not enabled. Their use is logged but not
- * refused, because they are valid topics: an application may subscribe to them, or bridge them to EMQX.
+ * EMQX's topic prefixes for features that this broker lacks or, without a delay connector, has not enabled. A request for such a feature
+ * is refused. With `mqtt.onUnsupportedPrefix: accept` they are ordinary topics, as in Mosquitto, and their use is only logged.
  */
 
 const PREFIX = /^(?:\$tenant\/[^/]+\/)?\$(delayed|exclusive)\//

@@ -127,7 +127,7 @@ describe('the check of settings that come from EMQX', () => {
       [{ http: { url, authorize: { url }, format: 'go-auth-json' } }, /^$/],
       [{ directory: true }, /^$/],
     ] as const) {
-      const differences = await differencesOf({ ...auth, refuseUnreadable: true })
+      const differences = await differencesOf(auth)
       assert.match(differences, expected)
       assert.doesNotMatch(differences, /^warn/m)
     }
@@ -135,9 +135,12 @@ describe('the check of settings that come from EMQX', () => {
 
   it('warns that a denied subscription is granted, if clients have only their own ACLs', async () => {
     for (const auth of [TOKENS, { http: { url } }, { ...TOKENS, aclFormat: 'emqx' }])
-      assert.match(await differencesOf(auth), /^warn: .*set auth.refuseUnreadable/m)
+      assert.match(
+        await differencesOf({ ...auth, refuseUnreadable: false }),
+        /^warn: .*remove auth.refuseUnreadable/m,
+      )
     for (const others of [{ directory: true }, SERVICE])
-      assert.doesNotMatch(await differencesOf({ ...TOKENS, ...others }), /^warn/m)
+      assert.doesNotMatch(await differencesOf({ ...TOKENS, ...others, refuseUnreadable: false }), /^warn/m)
   })
 
   it('warns that a certificate replaces the credentials in CONNECT', async () => {

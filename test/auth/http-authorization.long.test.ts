@@ -106,13 +106,10 @@ describe('HTTP authorization', function () {
         [await granted(member, '$share/g/t/will'), await granted(member, '$share/g/secret')],
         [1, 0x87],
       )
-      for (const topic of ['t/secret', 't/will']) {
-        const device = await login(a, 'acme:device', {
-          clientId: topic,
-          will: { topic, payload: 'gone', qos: 1 },
-        })
-        await device.drop()
-      }
+      const loginWithWill = (topic: string) =>
+        login(a, 'acme:device', { clientId: topic, will: { topic, payload: 'gone', qos: 1 } })
+      await assert.rejects(loginWithWill('t/secret'), /135/)
+      await (await loginWithWill('t/will')).drop()
       const device = await login(a, 'acme:device', { clientId: 'd' })
       for (const [topic, code] of [
         ['t/secret', 0x87],

@@ -56,7 +56,6 @@ describe('applications on a cluster', function () {
     cluster = await ProcessCluster.create({
       ...strictBarrierFlags,
       'node.workers': '2',
-      'mqtt.overlappingSubscriptions': 'separate',
     })
     await cluster.startAll()
   })

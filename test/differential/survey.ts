@@ -30,10 +30,9 @@ export function compareWithMosquitto(from: number, seeds: number): void {
   before(async function () {
     this.timeout(600_000)
     directory = await mkdtemp(join(tmpdir(), 'grapevine-differential-'))
-    const flags = { ...strictBarrierFlags, 'mqtt.overlappingSubscriptions': 'separate' }
     mosquitto = await Mosquitto.start(['allow_duplicate_messages false', 'set_tcp_nodelay true'])
-    cluster = await ProcessCluster.create({ ...flags, ...LONG_LEASE, 'node.workers': '2' })
-    single = BrokerProcess.withFlags(directory, flags)
+    cluster = await ProcessCluster.create({ ...strictBarrierFlags, ...LONG_LEASE, 'node.workers': '2' })
+    single = BrokerProcess.withFlags(directory, strictBarrierFlags)
     const nodes = NODES.map(node => cluster.start(node, undefined, node === SLOW_NODE ? LONG_BATCHES : {}))
     await Promise.all([single.untilReady(), ...nodes])
     await cluster.untilHealthy()

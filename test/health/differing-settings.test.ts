@@ -50,6 +50,10 @@ describe('Settings that should agree', function () {
     assert.deepEqual(await differingKeys({ sessions: { inflightMax: 32 } }, {}), [])
   })
 
+  it('treat auth.refuseUnreadable: false as unset, as version 0.7.0 does', async () => {
+    assert.deepEqual(await differingKeys({ auth: { refuseUnreadable: false } }, {}), [])
+  })
+
   it("include the format of the ACL file, but not the comments of EMQX's format", async () => {
     const auth = { aclFormat: 'emqx', aclFile: await file('plain', '{deny, all}.') } as const
     const commented = { ...auth, aclFile: await file('commented', '%% rules\n{deny, all}.') }

@@ -19,7 +19,7 @@ describe('authentication and ACLs', () => {
   before(async () => {
     const hash = await hashPassword('secret', 1)
     const passwords = ['writer', 'reader', 'other'].map(name => `${name}:${hash}`)
-    broker = await startBroker({ passwords, acl, refuseUnreadable: false })
+    broker = await startBroker({ passwords, acl, refuseUnreadable: false, mqtt: { onDeniedWill: 'drop' } })
   })
   after(() => broker.stop())
 

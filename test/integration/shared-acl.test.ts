@@ -20,7 +20,7 @@ describe('a shared subscription with ACLs across two nodes', function () {
     mesh = await RealMesh.start({
       nodeIds: ['node-0', 'node-1'],
       store: 'shared',
-      config: { auth, ...strictBarrier },
+      config: { auth: { ...auth, refuseUnreadable: false }, ...strictBarrier },
     })
   })
   after(async () => {

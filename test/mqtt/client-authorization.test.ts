@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { generate, type IConnectPacket, type IPublishPacket, type Packet } from 'mqtt-packet'
 import { limits } from '../../core/limits.ts'
 import type { AccessPolicy } from '../../core/ports/access-policy.ts'
+import type { AuthenticationMethod } from '../../core/ports/enhanced-authentication.ts'
 import type { AuthorizationAnswer, TopicRequest } from '../../core/ports/topic-authorizer.ts'
 import { ClientRules } from '../../src/auth/client-rules.ts'
 import type { MqttOptions } from '../../src/mqtt/mqtt-options.ts'
@@ -84,7 +85,7 @@ describe('an authorization service', () => {
     const client = await harness.connect('a', willOn('$delayed/5/secret'))
     answer = ({ topic }) => topic !== 'secret'
     await wait()
-    assert.deepEqual([client.of('connack')[0]?.reasonCode, harness.broker.stats.publishesDenied], [0, 1])
+    assert.deepEqual([client.of('connack')[0]?.reasonCode, harness.broker.stats.publishesDenied], [0x87, 1])
   })
 
   describe('for PUBLISH', () => {
@@ -281,25 +282,23 @@ describe('an authorization service', () => {
       ]
       await wait()
       answer = () => FAILURE
-      for (const client of clients) {
-        assert.equal(client.of('connack')[0]?.reasonCode, 0)
-        client.vanish()
-      }
+      assert.deepEqual(
+        clients.map(client => client.of('connack')[0]?.reasonCode),
+        [0, 0x87],
+      )
+      for (const client of clients) client.vanish()
       await wait()
       assert.deepEqual([topicsOf(observer), harness.broker.stats.publishesDenied], [['open'], 1])
     })
 
-    it('also decides after enhanced authentication', async () => {
-      await start({
-        methods: [
-          {
-            name: 'test',
-            begin: () => ({
-              step: (_data, done) => done({ type: 'success', username: 'ann', data: undefined }),
-            }),
-          },
-        ],
-      })
+    it('also decides after enhanced authentication, and only drops the will with mqtt.onDeniedWill: drop', async () => {
+      const method: AuthenticationMethod = {
+        name: 'test',
+        begin: () => ({
+          step: (_data, done) => done({ type: 'success', username: 'ann', data: undefined }),
+        }),
+      }
+      await start({ methods: [method] }, CACHE_MS, { onDeniedWill: 'drop' })
       const client = await harness.connect('c', {
         ...willOn('secret'),
         properties: { authenticationMethod: 'test' },

@@ -5,7 +5,8 @@ import type { MemoryClient } from './support/memory-stream.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'
 import { PERSISTENT, publish, receiveAll, subscribe } from './support/subscriber.ts'
 
-const SEPARATE = { overlappingSubscriptions: 'separate' } as const
+const MERGED = { overlappingSubscriptions: 'merged' } as const
+const SEPARATE = {}
 
 function describeCopy({ payload, qos, retain, properties }: IPublishPacket): string {
   const identifiers = [properties?.subscriptionIdentifier ?? 'none'].flat().join('+')
@@ -35,15 +36,15 @@ describe('Overlapping subscriptions', () => {
     reader = await harness.connect('reader', PERSISTENT)
   }
 
-  it('get one copy by default, and the node logs one hint', async () => {
-    await start({})
+  it('get one copy with mqtt.overlappingSubscriptions: merged, and the node logs one hint', async () => {
+    await start(MERGED)
     await send('x', { qos: 2 })
     await send('y')
     assert.deepEqual(await received(), ['x id 1+2 qos 2', 'y id 1+2 qos 1'])
     assert.equal(hints().length, 1)
   })
 
-  for (const options of [{}, SEPARATE])
+  for (const options of [MERGED, SEPARATE])
     it(`[MQTT-3.8.3-3] leave out a No Local subscription for the client's own message: ${JSON.stringify(options)}`, async () => {
       await start(options)
       await subscribe(harness, reader, [{ topic: 'a/#', qos: 2, nl: true }], 2)
@@ -51,7 +52,7 @@ describe('Overlapping subscriptions', () => {
       assert.deepEqual(await received(), ['own id 1 qos 1'])
     })
 
-  describe('with mqtt.overlappingSubscriptions: separate', () => {
+  describe('by default', () => {
     it('get a copy for each identifier, with its own QoS and RETAIN flag', async () => {
       await start(SEPARATE)
       await subscribe(harness, reader, [{ topic: '+/b', qos: 0, rap: true }], 3)

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import type { QoS } from '../../core/qos.ts'
 import { fillTemplate } from '../../core/subscription-template.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
+import { ClientRules } from '../../src/auth/client-rules.ts'
 import { parseConfig } from '../../src/config/parse-config.ts'
 import type { MqttOptions } from '../../src/mqtt/mqtt-options.ts'
 import { MemoryStore } from '../../sim/ports/memory-store.ts'
@@ -70,6 +71,15 @@ describe('server-side subscriptions', () => {
         await endBarrier()
         assert.deepEqual([seen(first), seen(second)], [[], ['connack', 'retained']])
       })
+
+    it('wait for access although unreadable subscriptions are refused', async () => {
+      await start({ refuseUnreadable: true })
+      harness.broker.setAccess({ rules: new ClientRules([{ judge: () => false, mayReadSome: () => false }]) })
+      const client = await harness.connect('d')
+      harness.broker.setAccess({})
+      await publish('cmd/d/a', 'live', false)
+      assert.deepEqual(seen(client), ['connack', 'live'])
+    })
 
     it('send retained messages once after a crash before CONNACK', async () => {
       const store = new MemoryStore({ clock: Object.assign(new VirtualClock(), { defer: queueMicrotask }) })

@@ -3,7 +3,7 @@ import { unsupportedFeatureOf } from '../../src/mqtt/unsupported-prefixes.ts'
 import { fullTopic } from '../../core/directory/tenant-names.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'
 
-describe('A topic prefix that requests an unsupported feature', () => {
+describe('A topic prefix that requests an unsupported feature, with mqtt.onUnsupportedPrefix: accept', () => {
   const warningsOf = ({ warnings }: MqttHarness) =>
     warnings.map(({ fields }) => [
       fields?.['event'],
@@ -13,7 +13,7 @@ describe('A topic prefix that requests an unsupported feature', () => {
 
   for (const qos of [0, 1] as const)
     it(`is logged once a minute for $delayed at QoS ${qos}, and the messages keep their topic`, async () => {
-      const harness = new MqttHarness()
+      const harness = new MqttHarness({ onUnsupportedPrefix: 'accept' })
       const client = await harness.connect('c', { keepalive: 0 })
       client.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: '$delayed/#', qos: 0 }] })
       const topics = ['$delayed/5/a', '$delayed/5/b', '$delayed/5/c']
@@ -32,7 +32,7 @@ describe('A topic prefix that requests an unsupported feature', () => {
     })
 
   it('is logged for $exclusive, and the subscription is granted', async () => {
-    const harness = new MqttHarness()
+    const harness = new MqttHarness({ onUnsupportedPrefix: 'accept' })
     const client = await harness.connect('c')
     client.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: '$exclusive/a', qos: 1 }] })
     await harness.settle()

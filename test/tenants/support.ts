@@ -6,7 +6,8 @@ import type { RawClient } from '../support/raw-client.ts'
 import { until } from '../support/polling.ts'
 
 export const SECTIONS = {
-  auth: { directory: true, tenants: true },
+  // Subscriptions to other namespaces are granted, so that the tests can check that they deliver nothing.
+  auth: { directory: true, tenants: true, refuseUnreadable: false },
   mqtt: { host: '127.0.0.1', port: 0, presenceEvents: true },
 }
 

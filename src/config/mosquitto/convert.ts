@@ -21,6 +21,13 @@ const SPARKPLUG_RULES = [
   },
 ]
 
+/** Mosquitto accepts the requests that Grapevine refuses because they cannot work, and its clients may rely on that. */
+const MOSQUITTO_RESPONSES = {
+  'auth.refuseUnreadable': false,
+  'mqtt.onDeniedWill': 'drop',
+  'mqtt.onUnsupportedPrefix': 'accept',
+}
+
 export interface Conversion {
   /** Configuration values by dotted key. */
   readonly values: ReadonlyMap<string, unknown>
@@ -58,6 +65,7 @@ export async function convertConf(file: ConfFile): Promise<Conversion> {
   }
   setListeners(values, endpoints, report)
   setLimits(values, conf.global.options, endpoints, report)
+  for (const [key, value] of Object.entries(MOSQUITTO_RESPONSES)) values.set(key, value)
   setBridges(values, conf, report)
   if (conf.sparkplug !== undefined) {
     values.set('rules', SPARKPLUG_RULES)

@@ -23,7 +23,6 @@ export function setLimits(
     lower(key, allowed)
   }
   values.set('sessions.expiryIntervalMax', NEVER_EXPIRES).set('mqtt.packetBytesMax', limits.packetBytesMax)
-  values.set('mqtt.overlappingSubscriptions', 'separate')
   for (const { topicAliasMax, connectionsMax } of endpoints) {
     if (topicAliasMax !== undefined) lower('mqtt.topicAliasMax', topicAliasMax)
     if (connectionsMax !== undefined && endpoints.length === 1)

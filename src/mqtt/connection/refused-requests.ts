@@ -4,6 +4,7 @@ import type { LogEvent, Logger } from '../../../core/ports/logger.ts'
 import type { ClientEvents } from '../../../core/ports/operator/client-events.ts'
 import { isQueueFilter } from '../../../core/queues/queue-names.ts'
 import { reason } from '../reason-codes.ts'
+import { unsupportedFeatureOf } from '../unsupported-prefixes.ts'
 import type { ClientIdentity } from './connection-roles.ts'
 import { loggedName } from '../client-warning.ts'
 
@@ -27,6 +28,8 @@ const queueRefusals: typeof subscriptionRefusals = {
 }
 
 export function explainRefusal(filter: string, reasonCode: number): string {
+  if (reasonCode === reason.topicFilterInvalid && unsupportedFeatureOf(filter) !== undefined)
+    return 'subscriptions to $exclusive/ and $delayed/ are not supported; see mqtt.onUnsupportedPrefix'
   return (
     (isQueueFilter(filter) ? queueRefusals : subscriptionRefusals)[reasonCode] ??
     'the session has reached sessions.subscriptionsMax or sessions.wildcardLevelsMax, or its tenant its share of filters'
@@ -77,7 +80,7 @@ export class RefusedRequests {
     this.#note('client.subscription-refused', message, client, { filter })
   }
 
-  /** Logs a filter for which the ACL lets the client read no matching topic. Called only if `auth.refuseUnreadable` is off. */
+  /** Logs a filter for which the ACL lets the client read no matching topic. Called only if the subscription is granted. */
   unreadable(client: Requester, filter: string): void {
     const message = `a subscription will receive no messages: ${UNREADABLE}`
     this.#note('client.subscription-unreadable', message, client, { filter })

@@ -13,7 +13,7 @@ import {
   userFaultOf,
 } from '../connection/credential-check.ts'
 import { delayTargetOf } from '../delayed/delayed-ingress.ts'
-import { refusals } from '../publish-refusals.ts'
+import { refusals, type Refusal } from '../publish-refusals.ts'
 import { protocolError, reason } from '../reason-codes.ts'
 import type { ConnectRequest } from '../connection/connect-request.ts'
 import type { Will } from '../wills/will.ts'
@@ -33,7 +33,7 @@ type Request = ConnectRequest & { readonly connection: Connection }
  * 1. Refuses unsupported requests (`connectFault`), banned clients and clients over the connection rate limit.
  * 2. Authenticates, from the packet (credential-check.ts) or by an AUTH exchange (client-authentication.ts).
  * 3. Asks the authorization service, if there is one, about the will. Publishing the will then needs no service, on any node.
- * 4. Refuses or redirects the client if the node is draining, and enforces the per-user connection limits.
+ * 4. Refuses or redirects the client if the node is draining, refuses a will that cannot be published, and enforces the per-user connection limits.
  * 5. `SessionEstablisher.connect` finds or claims the session, migrating it if necessary, and sends CONNACK.
  *
  * An in-process client skips the ban check and authentication, and is exempt from `ClientLimits` and ACLs. It still counts towards
@@ -63,6 +63,7 @@ export function handleConnect(
     connection.refuse(encodeRefusal(packet, reasonCode, detail, properties), reasonCode, inLog, properties)
     return 'closed'
   }
+  const refuseWill = ({ reasonCode, detail }: Refusal): SinkAction => refuse(reasonCode, `will: ${detail}`)
   const fault = connectFault(packet, services)
   if (fault !== undefined) return refuse(fault.reasonCode, fault.detail)
   const request = connectRequest(connection, packet)
@@ -101,8 +102,12 @@ export function handleConnect(
     connection.state = 'authenticating'
     void authorizeWill(connection, connection.authorization, admitted.will.publication).then(answer => {
       if (connection.isAbandoned) return
-      if (typeof answer === 'boolean') accept(answer ? admitted : withoutWill(admitted, topic), hasTenants)
-      else refuse(reason.serverBusy, AUTHORIZATION_UNAVAILABLE, { inLog: answer.fault })
+      if (typeof answer !== 'boolean')
+        return void refuse(reason.serverBusy, AUTHORIZATION_UNAVAILABLE, { inLog: answer.fault })
+      if (!answer) services.stats.publishesDenied++
+      const checked = answer ? admitted : denyWill(admitted, topic)
+      if ('reasonCode' in checked) refuseWill(checked)
+      else accept(checked, hasTenants)
     })
     return 'pause'
   }
@@ -127,11 +132,13 @@ export function handleConnect(
         ? refuse(reason.serverUnavailable, 'the node is draining: connect to another node')
         : refuse(elsewhere, 'the node is draining', { serverReference })
     }
+    const checked = checkWill(admitted)
+    if ('reasonCode' in checked) return refuseWill(checked)
     const linkFault = packet.link === undefined ? undefined : services.links?.accept(connection, packet.link)
     if (linkFault !== undefined) return refuse(linkFault.reasonCode, linkFault.detail)
     const countFault = services.connectLimits.admit(connection, admitted.clientId)
     if (countFault !== undefined) return refuse(countFault.reasonCode, countFault.detail)
-    return connect(withPermittedWill(admitted))
+    return connect(checked)
   }
   const certificateFault = connection.stream.certificate?.fault
   if (certificateFault !== undefined)
@@ -173,23 +180,23 @@ async function authorizeWill(
   return await authorization.ask({ action: 'publish', topic: eventual, qos, retain })
 }
 
-/** Drops the will from the request if the ACL does not let the client publish it. */
-function withPermittedWill(request: Request): Request {
+/** Returns the request to go on with, or the reason to refuse it because its will cannot be published. */
+function checkWill(request: Request): Request | Refusal {
   const { will, clientId, connection } = request
   if (will === undefined) return request
   const { access, ingress } = connection.services
   const { username, grant } = connection
-  const { topic, qos, retain } = will.publication
   const rights = access.policy.rules?.rightsOf({ clientId, username }, grant?.rules)
-  const target = ingress.targetOf(connection, topic)
-  return rights === undefined || rights.mayWrite(target, qos, retain) ? request : withoutWill(request, topic)
+  const refusal = ingress.validateWill({ clientId, rights }, will.publication)
+  if (refusal === undefined) return request
+  return refusal === refusals.denied ? denyWill(request, will.publication.topic) : refusal
 }
 
-function withoutWill(request: Request, deniedTopic: string): Request {
+function denyWill(request: Request, topic: string): Request | Refusal {
   const { connection } = request
-  connection.services.stats.publishesDenied++
-  connection.services.refused.publication(connection, deniedTopic)
-  return { ...request, will: undefined }
+  const { options, refused } = connection.services
+  refused.publication(connection, topic)
+  return options.onDeniedWill === 'drop' ? { ...request, will: undefined } : refusals.denied
 }
 
 function connect(request: Request): SinkAction {
@@ -205,10 +212,7 @@ interface RefusalOptions {
   readonly inLog?: string
 }
 
-function connectFault(
-  packet: ConnectPacket,
-  { options, ingress }: ConnectionServices,
-): PacketFault | undefined {
+function connectFault(packet: ConnectPacket, { options }: ConnectionServices): PacketFault | undefined {
   const { version, clientId, cleanStart, will } = packet
   if (clientId === '' && version < 5 && !cleanStart) {
     return {
@@ -227,8 +231,6 @@ function connectFault(
   if (topicFault !== undefined)
     return { reasonCode: reason.topicNameInvalid, detail: `will topic ${topicFault}` }
   if (isReservedTopic(will.topic)) return { reasonCode: reason.notAuthorized, detail: 'will to $SYS' }
-  if (ingress.hasInvalidDelay(will.topic))
-    return { reasonCode: reason.topicNameInvalid, detail: `will topic: ${refusals.invalidDelay.detail}` }
   if (will.retain && !options.retainAvailable) {
     return { reasonCode: reason.retainNotSupported, detail: 'retained messages are not available' } // [MQTT-3.2.2-13]
   }

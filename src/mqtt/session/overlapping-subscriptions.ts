@@ -7,8 +7,10 @@
 import { mergeSubscriptions, subscriptionsIn } from '../../../core/merged-match.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import type { LocalMatch, LocalSubscription } from '../../../core/ports/routing.ts'
+import type { StoredSession } from '../../../core/ports/storage/session-journal.ts'
 import type { Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
+import { parseList } from '../../../core/subscription-list.ts'
 import { topicMatches } from '../../../core/topic.ts'
 import type { MqttOptions } from '../mqtt-options.ts'
 import type { QueuedMessage } from './delivery-queue.ts'
@@ -24,7 +26,7 @@ export class OverlappingSubscriptions {
   #hasLoggedHint = false
 
   constructor({ overlappingSubscriptions }: MqttOptions, logger: Logger) {
-    this.#isSeparate = overlappingSubscriptions === 'separate'
+    this.#isSeparate = overlappingSubscriptions !== 'merged'
     this.#logger = logger
   }
 
@@ -63,6 +65,13 @@ export class OverlappingSubscriptions {
     const aboveQos0 = new Set(parts.filter(({ qos }) => qos > 0).map(identifierOf))
     const kept = parts.filter(part => aboveQos0.has(identifierOf(part)))
     return kept.length === parts.length ? match : mergeSubscriptions(kept)
+  }
+
+  /** True if a message for this session can be sent as several copies. */
+  mayCopy({ subscriptions, subscriptionList }: StoredSession): boolean {
+    if (!this.#isSeparate) return false
+    const records = subscriptionList === undefined ? subscriptions : parseList(subscriptionList)
+    return records.some(({ subscriptionIdentifier }) => subscriptionIdentifier !== undefined)
   }
 
   /** Returns the number of packets in which a message with these options is sent. */

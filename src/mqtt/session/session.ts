@@ -326,7 +326,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
     if (stored.rest?.shared !== undefined) this.services.sharedRecipients.add(this.clientId)
     this.watchIfLarge()
     // The positions that were left free for the copies of the last message are not stored.
-    if (this.queuedCount > 0 && this.services.options.overlappingSubscriptions === 'separate')
+    if (this.queuedCount > 0 && this.services.overlaps.mayCopy(stored))
       this.queue.skipTo(this.queue.nextPosition + this.subscriptions.size)
     if (unsentFrom !== undefined && unsentFrom > 0) this.queue.skipTo(unsentFrom)
     if (stored.received.length > 0) this.publications.restore(stored.received)

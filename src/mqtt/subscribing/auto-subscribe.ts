@@ -60,6 +60,7 @@ export class AutoSubscriptions {
         nl: false,
         rap: false,
         rh: 0,
+        refuseUnreadable: false, // the client could not subscribe again once it has access
         ...(getsRetained(topic) && { isRetainedPending: true }),
       })
       return typeof outcome === 'number' ? [] : outcome

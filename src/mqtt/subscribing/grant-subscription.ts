@@ -45,11 +45,16 @@ export interface GrantedSubscription {
   readonly sendsRetained: boolean
 }
 
+interface SubscriptionRequest extends RequestedSubscription, Pick<SubscriptionRecord, 'isRetainedPending'> {
+  /** Overrides `MqttOptions.refuseUnreadable`. */
+  readonly refuseUnreadable?: boolean
+}
+
 /** Adds or replaces a subscription, or returns the SUBACK reason code that refuses it. A tenant's filter must be a full one. */
 export function grantSubscription(
   subscriber: Subscriber,
   session: Session,
-  requested: RequestedSubscription & Pick<SubscriptionRecord, 'isRetainedPending'>,
+  requested: SubscriptionRequest,
   subscriptionIdentifier?: number,
 ): GrantedSubscription | number {
   const { topic: text, qos, nl, rap, isRetainedPending } = requested
@@ -57,7 +62,7 @@ export function grantSubscription(
   const queues = isQueueFilter(text) ? services.queues : undefined
   const code =
     queues === undefined
-      ? refusalOf(subscriber, session, text)
+      ? refusalOf(subscriber, session, requested)
       : queues.refusalOf(session, subscriber.version, requested)
   if (code !== undefined) {
     services.refused.subscription(subscriber, text, code)
@@ -114,9 +119,14 @@ export function emitChange(
 }
 
 /** Returns the SUBACK reason code for refusing a filter, or undefined to grant it. */
-function refusalOf(subscriber: Subscriber, session: Session, text: string): number | undefined {
+function refusalOf(
+  subscriber: Subscriber,
+  session: Session,
+  requested: SubscriptionRequest,
+): number | undefined {
   const { tenant } = subscriber
   const { options, refused, interest } = subscriber.services
+  const { topic: text, refuseUnreadable = options.refuseUnreadable } = requested
   const { subscriptions } = session
   const parsed = parseFilter(text)
   if (parsed === undefined) return reason.topicFilterInvalid
@@ -130,11 +140,13 @@ function refusalOf(subscriber: Subscriber, session: Session, text: string): numb
     (isTenant && isTooLong(text))
   )
     return reason.topicFilterInvalid
+  if (options.onUnsupportedPrefix !== 'accept' && unsupportedFeatureOf(text) !== undefined)
+    return reason.topicFilterInvalid
   if (group !== undefined && !options.sharedAvailable) return reason.sharedSubscriptionsNotSupported
   if (hasWildcard(filter) && !options.wildcardAvailable) return reason.wildcardSubscriptionsNotSupported
   if (!session.rights.maySubscribe(filter, group)) return reason.notAuthorized
   if (!session.rights.mayReadSome(filter)) {
-    if (options.refuseUnreadable) return reason.notAuthorized
+    if (refuseUnreadable) return reason.notAuthorized
     refused.unreadable(subscriber, text)
   }
   if (subscriptions.get(text) !== undefined) return undefined

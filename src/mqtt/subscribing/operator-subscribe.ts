@@ -49,7 +49,8 @@ export async function subscribeForOperator(
   const granted = grantSubscription(
     subscriber,
     session,
-    { topic, qos, nl, rap, rh: 0 },
+    // The operator must learn that a subscription would receive nothing.
+    { topic, qos, nl, rap, rh: 0, refuseUnreadable: true },
     subscriptionIdentifiers[0],
   )
   if (connection === undefined) session.subscriptions.pack()
@@ -81,8 +82,7 @@ function subscriberOf(
     version,
     isBridge,
     tenant: services.access.policy.rules?.tenants && tenantOfClientId(clientId),
-    // The operator must learn that a subscription would receive nothing.
-    services: { ...services, options: { ...services.options, refuseUnreadable: true } },
+    services,
   }
 }
 

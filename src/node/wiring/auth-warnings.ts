@@ -126,9 +126,9 @@ export function logEmqxDifferences(
       'auth.http.authorize: unlike in EMQX, ignore and status 4xx deny the operation, a failed request closes the connection, and both the service and any ACL must allow an operation',
       fields,
     )
-  if (hasClientAcls && !hasFileRules && !hasAuthorizer && !auth.directory && !auth.refuseUnreadable)
+  if (hasClientAcls && !hasFileRules && !hasAuthorizer && !auth.directory && auth.refuseUnreadable === false)
     logger.warn(
-      "auth: a subscription that a client's own ACL denies is granted and delivers nothing; to refuse it as EMQX does, set auth.refuseUnreadable",
+      "auth: a subscription that a client's own ACL denies is granted and delivers nothing; to refuse it as EMQX does, remove auth.refuseUnreadable",
       fields,
     )
   const hasCertificateLogins = [{ tls: mqtt.tls, auth }, ...mqtt.listeners].some(

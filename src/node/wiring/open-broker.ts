@@ -198,7 +198,7 @@ function brokerOptions(config: NodeConfig, derived: RetainedMaxima): BrokerOptio
     mqtt: {
       ...config.mqtt,
       anonymous: config.auth.anonymous,
-      refuseUnreadable: config.auth.refuseUnreadable,
+      refuseUnreadable: config.auth.refuseUnreadable ?? true,
       ...sessions,
       expiryIntervalMax: sessions.expiryIntervalMax ?? Infinity,
       queueMessagesMax: config.queues.sessionMessagesMax ?? Infinity,

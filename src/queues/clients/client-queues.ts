@@ -5,10 +5,13 @@ import {
   isQueueFilter,
   isStreamFilter,
   parseQueueFilter,
+  queueBase,
   queueNameOf,
+  queueOfTopic,
   withOption,
   withoutOption,
 } from '../../../core/queues/queue-names.ts'
+import { refusals, type Refusal } from '../../mqtt/publish-refusals.ts'
 import type { QueuePort } from '../../mqtt/queue-port.ts'
 import { reason } from '../../mqtt/reason-codes.ts'
 import type { Session } from '../../mqtt/session/session.ts'
@@ -101,6 +104,16 @@ export class ClientQueues implements QueuePort {
     return session.subscriptions.get(topic) !== undefined || session.subscriptions.hasRoomFor(topic)
       ? undefined
       : reason.quotaExceeded
+  }
+
+  refusalOfTopic(topic: string): Refusal | undefined {
+    const { declarations } = this.#ports
+    const name = queueOfTopic(topic)
+    const queue =
+      declarations.get(name) ??
+      Iterator.from(declarations.all()).find(group => queueBase(group.name) === name)
+    if (queue === undefined) return refusals.queueUnknown
+    return queue.connector === undefined ? undefined : refusals.connectorQueue
   }
 
   holdConsumers({ clientId, client }: Session): () => void {

@@ -70,7 +70,9 @@ describe('config from-mosquitto', () => {
       'mqtt.ws.port': 9001,
       'mqtt.ws.path': '*',
       'mqtt.listeners': [{ name: 'port-1884', host: '127.0.0.1', port: 1884 }],
-      'mqtt.overlappingSubscriptions': 'separate',
+      'auth.refuseUnreadable': false,
+      'mqtt.onDeniedWill': 'drop',
+      'mqtt.onUnsupportedPrefix': 'accept',
       'mqtt.packetBytesMax': 16_777_216,
       'sessions.expiryIntervalMax': 4_294_967_295,
     })

@@ -185,15 +185,14 @@ describe('A message to $delayed/N/TOPIC', function () {
     assert.deepEqual([subscriber.topics, delay.status.queue.deadLetters], [[], 1])
   })
 
-  it('is an ordinary message again once the only delay connector is deleted', async () => {
-    const { node, publisher } = await start()
+  it('is refused once the only delay connector is deleted', async () => {
+    const { publisher } = await start()
     assert.match(JSON.stringify(await delay.apply({ name: 'second' })), /only one connector of type delay/)
-    const subscriber = await delay.subscribe(node, '$delayed/#')
     publisher.publish('$delayed/60/a')
     await delay.run(({ features }) => features.queues.delete('later'))
     publisher.publish('$delayed/60/b')
     await delay.pass(0.1)
-    assert.deepEqual(subscriber.topics, ['$delayed/60/b'])
+    assert.deepEqual(publisher.codes, [0, 0x90])
   })
 
   it('stays with the existing delay connector if a starting node configures another', async () => {
@@ -241,7 +240,8 @@ describe('A message to $delayed/N/TOPIC', function () {
       const subscriber = await delay.subscribe(node, '#', ACME)
       const device = (topic: string) =>
         delay.connect(node, { username: 'acme:device', will: { topic, payload: 'x', qos: 1 } })
-      const denied = await device('$delayed/1/secret/will')
+      assert.equal((await device('$delayed/1/secret/will')).connackCode, 0x87)
+      const denied = await delay.connect(node, { username: 'acme:device' })
       denied.publish('$delayed/1/secret')
       await delay.pass(0.1)
       denied.drop()
@@ -266,7 +266,8 @@ describe('A message to $delayed/N/TOPIC', function () {
       ]
       await edit(({ users }) => users.put('acme:device', { passwordHash: PASSWORD_HASH, acl }, {}))
       const will = { topic: '$delayed/1/ok/now', payload: 'x', qos: 1 } as const
-      const device = await delay.connect(node, { username: 'acme:device', will })
+      assert.equal((await delay.connect(node, { username: 'acme:device', will })).connackCode, 0x87)
+      const device = await delay.connect(node, { username: 'acme:device' })
       for (const topic of ['ok/now', '$delayed/1/ok/now', '$delayed/1/ok/later']) device.publish(topic)
       await delay.pass(0.1)
       device.drop()
