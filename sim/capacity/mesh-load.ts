@@ -1,6 +1,7 @@
 /** Counts the frames, socket writes and bytes between a member and its peers. */
 import { RELAY_INTERVAL_MS } from '../../gossip/relay/machine-relay.ts'
 import { flushIntervalMs } from '../../routing/forward/flush-rounds.ts'
+import { WRITTEN_NOTICE_MS } from '../../src/storage/replication/replica-set.ts'
 import { throttledBatches, tickedBatches } from './batching.ts'
 import { gossipLoad } from './gossip-load.ts'
 import { turnMsOf, type MemberRates } from './member-rates.ts'
@@ -80,11 +81,18 @@ function forwardLoad(rates: MemberRates): LinkLoad {
   ])
 }
 
-/** The owner sends a group for each commit, to each replica host, which confirms it. */
+/** The owner sends a group for each commit, to each replica host, which confirms it. A heartbeat then reports the local commit. */
 function replicaLoad(rates: MemberRates): LinkLoad {
   const { commits, bytes } = replicationLoad(rates)
   const ends = rates.replicas + rates.hostedShare
-  return { frames: ends * commits, remoteWrites: ends * commits, siblingWrites: 0, bytes: (ends * bytes) / 2 }
+  // The heartbeat shares the write of a group that follows soon.
+  const writes = commits * (2 + Math.exp((-commits * WRITTEN_NOTICE_MS) / 1000))
+  return {
+    frames: (ends * 3 * commits) / 2,
+    remoteWrites: (ends * writes) / 2,
+    siblingWrites: 0,
+    bytes: (ends * bytes) / 2,
+  }
 }
 
 /** Each forward, batch, fetch and lookup gets a response. */

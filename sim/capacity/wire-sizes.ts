@@ -5,7 +5,11 @@ import { encodeDeltas, EXACT_CHANGE_BYTES, ExactChanges } from '../../gossip/wir
 import { encodeApplied, encodeDigest, encodeStreamedDelta } from '../../gossip/wire/interest-frame-codec.ts'
 import { encodePosition, encodePublish, frameKind } from '../../routing/wire/forward-codec.ts'
 import { encodeRetainedFrame, type EncodedEntry } from '../../routing/wire/retained-frame-codec.ts'
-import { encodeOperations, encodeState } from '../../src/storage/replication/replication-frames.ts'
+import {
+  encodeControl,
+  encodeOperations,
+  encodeState,
+} from '../../src/storage/replication/replication-frames.ts'
 import { clientPrefix, queuedKey, sessionKey, willKey } from '../../src/storage/session-keys.ts'
 import { encodeQueued, encodeSession, encodeWill } from '../../src/storage/session-record-codec.ts'
 import { clientName, deviceTopic, WILL_PAYLOAD } from './filter-names.ts'
@@ -58,8 +62,11 @@ export const wireBytes = {
     patternCount: 0,
     patternChecksum: 0,
   }).length,
-  /** An empty group and the replica host's confirmation. */
-  commit: groupBytes() + encodeState({ name: '0'.repeat(16), incarnation, number: 1 }).length,
+  /** An empty group, the replica host's confirmation, and the heartbeat that reports the local commit. */
+  commit:
+    groupBytes() +
+    encodeState({ name: '0'.repeat(16), incarnation, number: 1 }).length +
+    encodeControl({ type: 'beat', lineMs: 0, written: 1 }).length,
   messageRow: temporaryRowBytes(queuedKey(prefix, 1), queued),
   willRow: temporaryRowBytes(willKey(prefix), will),
   sessionRow: groupBytes({ type: 'put', key: sessionKey(prefix), value: session }) - groupBytes(),

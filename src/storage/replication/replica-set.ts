@@ -51,7 +51,7 @@ interface Slot {
 /** Interval between heartbeats to replica hosts, which use them for failure detection. */
 const HEARTBEAT_MS = 1000
 /** An extra heartbeat tells the hosts of a local commit. It waits this long for the next group, to share its socket write. */
-const WRITTEN_NOTICE_MS = 5
+export const WRITTEN_NOTICE_MS = 5
 /** A probe deletes this key, which has a replicated prefix and is never put. */
 const PROBE_KEY = 'retained-alive/probe'
 
