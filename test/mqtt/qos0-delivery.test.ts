@@ -70,6 +70,13 @@ describe('Delivery at QoS 0', () => {
       assert.deepEqual(await received(), ['down at 0', 'down at 1', 'up at 1', 'down at 1'])
     })
 
+    it('is not followed by a repeat for a QoS 0 subscription that overlaps one at QoS 2', async () => {
+      await subscribe(harness, reader, [{ topic: '#', qos: 2 }], 1)
+      await subscribe(harness, reader, [{ topic: 'blind', qos: 0 }], 2)
+      await race(1, 'down', 2)
+      assert.deepEqual((await received()).toSorted(), ['down at 0', 'down at 2', 'up at 1'])
+    })
+
     it('is not followed by a repeat of the will that has replaced it', async () => {
       const { localRouter, broker } = harness
       await harness.subscribe(reader, 'blind', 0)

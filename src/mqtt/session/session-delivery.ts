@@ -226,11 +226,11 @@ export abstract class SessionDelivery extends SessionSending {
    * outdated writes, so it needs the stored one only if it has missed it. Returns false if the match rules the repeat out.
    */
   deliverRepeat(write: Publication, given: LocalMatch): boolean {
-    const match = write.qos === 2 ? this.services.overlaps.belowQos2(given) : given
+    const { overlaps } = this.services
+    const candidates = overlaps.aboveQos0(given) ?? given
+    const match = write.qos === 2 ? overlaps.belowQos2(candidates) : candidates
     if (match === undefined || (match.noLocal && write.publisher === this.clientId)) return false
-    const acknowledged = this.services.overlaps.aboveQos0(match)
-    if (acknowledged === undefined) this.deliver(write, match)
-    else this.deliver(write.qos === 0 ? { ...write, qos: 1 } : write, acknowledged)
+    this.deliver(write.qos === 0 && match.qos > 0 ? { ...write, qos: 1 } : write, match)
     return true
   }
 
