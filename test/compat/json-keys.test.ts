@@ -80,7 +80,7 @@ const tail: Required<TailMark> = {
   heldAt: 7,
   seen: ids(8),
 }
-const session: Required<Omit<SessionRecord, 'mayBeCapped'>> = {
+const session: Required<Omit<SessionRecord, 'mayBeCapped' | 'isUnannounced'>> = {
   clientId: 'c',
   token,
   expiryIntervalSeconds: 60,

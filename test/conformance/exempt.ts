@@ -3,7 +3,6 @@ import type { Specification } from './statement.ts'
 const clientOnly = 'binds the client, and a broker cannot see whether it is followed'
 const clientReuse = 'binds the client, whose reuse of an identifier looks like a retransmission to a broker'
 const fullQos = 'binds brokers without QoS 1 or 2; Grapevine has both'
-const oneCopy = 'Grapevine sends one copy with all identifiers, see MQTT-3.3.4-4'
 const bridgeAsClient =
   'adds no requirement of its own; bridges act as MQTT clients and are tested against Mosquitto'
 const wholeSuite = 'adds no requirement of its own: every test here uses only the specified protocol'
@@ -20,7 +19,6 @@ export const exemptions: Readonly<Record<Specification, ReadonlyMap<string, stri
       '3.1.2-20 3.1.2-21 3.2.2-4 3.2.2-5 3.2.2-11 3.2.2-18 3.2.2-21 3.3.2-10 3.3.4-8 4.5.0-2 4.6.0-1',
     ],
     [fullQos, '3.2.2-9 3.2.2-10 3.2.2-12'],
-    [oneCopy, '3.3.4-5'],
   ),
   '3.1.1': because(
     [clientOnly, '3.1.2-23 3.14.4-1 3.14.4-2 4.5.0-2 6.0.0-3 7.1.2-1'],

@@ -119,11 +119,11 @@ describe('The lists of normative MQTT statements', () => {
     assert.deepEqual(conformanceReport(conformanceInput([])).faults, [])
   })
 
-  it('contain exactly four exempt MQTT 5 statements that bind only the server', () => {
+  it('contain exactly three exempt MQTT 5 statements that bind only the server', () => {
     const servers = statements50
       .filter(({ id, binds }) => binds === 'server' && exemptions['5.0'].has(id))
       .map(({ id }) => id)
-    assert.deepEqual(servers, ['MQTT-3.2.2-9', 'MQTT-3.2.2-10', 'MQTT-3.2.2-12', 'MQTT-3.3.4-5'])
+    assert.deepEqual(servers, ['MQTT-3.2.2-9', 'MQTT-3.2.2-10', 'MQTT-3.2.2-12'])
   })
 
   it('fail to parse if they have a malformed line or a duplicate id', () => {

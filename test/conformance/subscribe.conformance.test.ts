@@ -1,6 +1,23 @@
 import assert from 'node:assert/strict'
 import { field, frame, properties, property, u32 } from '../support/raw-packet.ts'
-import { assertRefused, useBroker, versions } from './harness.ts'
+import { assertRefused, useBroker, versions, type BrokerUnderTest } from './harness.ts'
+
+/** Publishes one message that matches three subscriptions of a client, and returns the copies that the client receives. */
+async function overlappingCopies(broker: BrokerUnderTest): Promise<{ qos: number; identifiers: number[] }[]> {
+  const level = broker.unique()
+  const client = await broker.connect(5)
+  await client.subscribe(`${level}/#`, { qos: 1, properties: { subscriptionIdentifier: 268_435_455 } })
+  await client.subscribe(`${level}/+`, { qos: 0, properties: { subscriptionIdentifier: 1 } })
+  await client.subscribe(`${level}/a`, { qos: 0 })
+  await client.subscribe(`${level}/b`, { qos: 0, properties: { subscriptionIdentifier: 3 } })
+  const publisher = await broker.connect(5)
+  await publisher.publishThrough(`${level}/a`, 'hello', { qos: 1 })
+  return (await client.drain()).map(packet => {
+    assert(packet.cmd === 'publish')
+    const identifiers = [packet.properties?.subscriptionIdentifier ?? []].flat()
+    return { qos: packet.qos, identifiers: identifiers.sort((a, b) => a - b) }
+  })
+}
 
 describe('SUBSCRIBE and UNSUBSCRIBE (sections 3.8 to 3.11)', () => {
   const broker = useBroker()
@@ -253,24 +270,14 @@ describe('SUBSCRIBE and UNSUBSCRIBE (sections 3.8 to 3.11)', () => {
     assert.deepEqual((await client.expect('unsuback')).granted, [0x00, 0x11, 0x00, 0x11])
   })
 
-  it('[MQTT-3.3.4-3] [MQTT-3.3.4-4] a message is delivered once, with the Subscription Identifiers of all matching subscriptions', async () => {
-    const level = broker.unique()
-    const client = await broker.connect(5)
-    await client.subscribe(`${level}/#`, { qos: 1, properties: { subscriptionIdentifier: 268_435_455 } })
-    await client.subscribe(`${level}/+`, { qos: 0, properties: { subscriptionIdentifier: 1 } })
-    await client.subscribe(`${level}/a`, { qos: 0 })
-    await client.subscribe(`${level}/b`, { qos: 0, properties: { subscriptionIdentifier: 3 } })
-    const publisher = await broker.connect(5)
-    await publisher.publishThrough(`${level}/a`, 'hello', { qos: 1 })
-    const packets = await client.drain()
-    assert.equal(packets.length, 1)
-    const [packet] = packets
-    assert(packet?.cmd === 'publish')
-    assert.equal(packet.qos, 1)
-    const identifiers = [packet.properties?.subscriptionIdentifier ?? []].flat()
+  it('[MQTT-3.3.4-3] [MQTT-3.3.4-5] each copy of a message has the Subscription Identifier of its subscription', async () => {
     assert.deepEqual(
-      identifiers.sort((a, b) => a - b),
-      [1, 268_435_455],
+      new Set(await overlappingCopies(broker)),
+      new Set([
+        { qos: 1, identifiers: [268_435_455] },
+        { qos: 0, identifiers: [] },
+        { qos: 0, identifiers: [1] },
+      ]),
     )
   })
 
@@ -329,5 +336,13 @@ describe('A broker that does not offer wildcards', () => {
       { topic: `${level}/a`, qos: 0 },
     ])
     assert.deepEqual(granted, [0x80, 0x80, 0])
+  })
+})
+
+describe('SUBSCRIBE with mqtt.overlappingSubscriptions: merged', () => {
+  const broker = useBroker({ mqtt: { overlappingSubscriptions: 'merged' } })
+
+  it('[MQTT-3.3.4-3] [MQTT-3.3.4-4] a message is delivered once, with the Subscription Identifiers of all matching subscriptions', async () => {
+    assert.deepEqual(await overlappingCopies(broker), [{ qos: 1, identifiers: [1, 268_435_455] }])
   })
 })

@@ -105,6 +105,7 @@ describe('session part serialization', () => {
       beyond: ids,
       gaps: [{ from: 'a', incarnation: 1, above: 2, upTo: 3 }],
       hadWills: ids,
+      isUnannounced: true,
     }
     const { username, ...withoutName } = migrating
 
@@ -114,8 +115,12 @@ describe('session part serialization', () => {
       writer.session({ ...sent, token })
       writer.identity(sent)
       writer.stamp(sent)
+      writer.announcement({ ...sent, token })
       const reader = new PartReader(writer.bytes(), 1000)
-      assert.deepEqual({ ...reader.session(), ...reader.identity() }, { ...sent, nextPosition: 0 })
+      assert.deepEqual(
+        { ...reader.session(), ...reader.identity(), ...reader.announcement() },
+        { ...sent, nextPosition: 0 },
+      )
     }
   })
 

@@ -187,7 +187,7 @@ function checkWill(request: Request): Request | Refusal {
   const { access, ingress } = connection.services
   const { username, grant } = connection
   const rights = access.policy.rules?.rightsOf({ clientId, username }, grant?.rules)
-  const refusal = ingress.validateWill({ clientId, rights }, will.publication)
+  const refusal = ingress.validateWill({ clientId, rights }, { ...will.publication, expiresAtMs: undefined })
   if (refusal === undefined) return request
   return refusal === refusals.denied ? denyWill(request, will.publication.topic) : refusal
 }
