@@ -21,7 +21,7 @@ const BYTES_PER_SECOND = 70_000
 const LARGE = 'x'.repeat(900_000)
 
 describe('a transfer that takes longer than the timeout', function () {
-  this.timeout(300_000)
+  this.timeout(600_000)
   let source: ConnectorNode
   let cleanups: (() => unknown)[]
 

@@ -1,5 +1,5 @@
 /** Connects to PostgreSQL, and translates its errors for the sender. */
-import type { Socket } from 'node:net'
+import { Socket } from 'node:net'
 import pg from 'pg'
 import type {
   Destination,
@@ -72,7 +72,8 @@ export async function open(
     throw new Error(`${name}: ${describe(error)}`, { cause: error })
   }
   isOpen = true
-  events.watchProgress?.(new SocketProgress().add(client.connection.stream as Socket).read)
+  const { stream } = client.connection
+  if (stream instanceof Socket) events.watchProgress?.(new SocketProgress().add(stream).read)
   return {
     limits,
     async send(batch) {
