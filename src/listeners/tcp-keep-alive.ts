@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
 
-export interface KeepAliveProbes {
+interface KeepAliveProbes {
   readonly idleSeconds: number
   readonly intervalSeconds: number
   readonly count: number
