@@ -19,7 +19,7 @@ export interface QueueDeclaration {
   readonly maxBytes?: number | undefined
   /**
    * `consumed` once a client has consumed the queue; `streamed` while clients have only read it as a stream; absent until either.
-   * `dead-letters` for a default dead-letter queue, however clients use it.
+   * `dead-letters` for a default dead-letter queue, which clients cannot use.
    */
   readonly usage?: 'consumed' | 'streamed' | 'dead-letters' | undefined
   /** Older messages expire. Undefined means no age limit. */

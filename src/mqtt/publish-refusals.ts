@@ -25,7 +25,10 @@ export const refusals = {
   ),
   queueFull: refusal(reason.quotaExceeded, 'the queue is full; retry later'),
   queueUnknown: failure(reason.topicNameInvalid, 'the queue does not exist; create it first'),
-  connectorQueue: refusal(reason.notAuthorized, 'the topic belongs to the queue of a connector'),
+  closedQueue: refusal(
+    reason.notAuthorized,
+    'the topic belongs to the queue of a connector, or to a default dead-letter queue',
+  ),
   invalidDelay: refusal(
     reason.topicNameInvalid,
     'expected $delayed/N/TOPIC, where N is at most 4294967 seconds or a Unix time that close to now, and TOPIC does not begin with $',

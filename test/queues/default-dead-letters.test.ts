@@ -96,15 +96,30 @@ describe('the default dead-letter queue', function () {
     assert.equal(statusOf('jobs.mail.dead-letters')?.messages, 1)
   })
 
-  it('drops and logs its oldest messages at its share, even after it has had a consumer', async () => {
+  it('is closed to clients, whose ACL was not written for it, until a queue names it in deadLetters', async () => {
     await start(1)
     await publish(1)
-    const inspector = await world.subscribe('inspector', 'node-0', `$queue/${DEAD}`)
-    inspector.disconnect()
+    const consumer = await world.subscribe('consumer', 'node-0', `$queue/${DEAD}`)
+    await world.subscribe('reader', 'node-0', `$stream/${DEAD}`)
+    publisher.publish(`$queue/${DEAD}/forged`, 1)
+    await publish(1)
+    assert.deepEqual([world.receivedBy('consumer'), world.receivedBy('reader')], [[], []])
+    assert.equal(statusOf(DEAD)?.messages, 2)
+
+    consumer.disconnect()
+    await run(queues().update('jobs', { deadLetters: DEAD }))
+    await world.clock.advance(1000)
+    await world.subscribe('inspector', 'node-0', `$queue/${DEAD}`)
+    assert.deepEqual(world.receivedBy('inspector'), ['p-1', 'p-3'])
+  })
+
+  it('drops and logs its oldest messages at its share', async () => {
+    await start(1)
+    await publish(1)
     await publish(60, true)
     const { messages, dropped } = statusOf(DEAD)!
     assert.ok(messages >= 20 && messages < 30, `${messages} messages`)
-    assert.deepEqual([messages + dropped, statusOf('jobs')?.messages], [60, 0])
+    assert.deepEqual([messages + dropped, statusOf('jobs')?.messages], [61, 0])
     assert.equal(world.history.publishes.filter(({ isRefused }) => isRefused).length, 0)
     assert.match(world.trace.lines.join(), /the queue jobs\.dead-letters is full: dropping its oldest/)
   })

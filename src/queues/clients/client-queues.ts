@@ -20,7 +20,7 @@ import type { RequestedSubscription, SubscribePacket } from '../../mqtt/wire/con
 import { packetType } from '../../mqtt/wire/packet-types.ts'
 import { userPropertiesNamed } from '../../mqtt/wire/properties.ts'
 import { ClientConsumer, OFFSET_PROPERTY } from './client-consumer.ts'
-import { handleTopicAck } from './queue-publish.ts'
+import { handleTopicAck, isClosedToClients } from './queue-publish.ts'
 import { QueueSession } from '../partition/queue-session.ts'
 import type { QueueConnections } from '../consumers/queue-connections.ts'
 import type { QueueRecords } from '../queue-records.ts'
@@ -94,7 +94,7 @@ export class ClientQueues implements QueuePort {
     const wanted = parseQueueFilter(topic)
     const queue = wanted && this.#ports.declarations.get(wanted.name)
     if (wanted === undefined || queue === undefined) return reason.topicFilterInvalid
-    if (queue.connector !== undefined) return reason.notAuthorized
+    if (isClosedToClients(queue)) return reason.notAuthorized
     if (wanted.filter !== undefined && !queue.filters.includes(wanted.filter))
       return reason.topicFilterInvalid
     // An MQTT 3.1.1 message cannot carry the id needed to acknowledge it by topic.
@@ -113,7 +113,7 @@ export class ClientQueues implements QueuePort {
       declarations.get(name) ??
       Iterator.from(declarations.all()).find(group => queueBase(group.name) === name)
     if (queue === undefined) return refusals.queueUnknown
-    return queue.connector === undefined ? undefined : refusals.connectorQueue
+    return isClosedToClients(queue) ? refusals.closedQueue : undefined
   }
 
   holdConsumers({ clientId, client }: Session): () => void {

@@ -2,8 +2,9 @@
  * Handles FluxMQ-style acknowledgements. They are published to `$queue/<name>/$ack`,
  * `$nack` or `$reject`, and repeat the message's user properties `message-id` and, in a consumer group, `group-id`.
  */
-import type { MessageRef } from '../../../core/ports/queues.ts'
+import type { MessageRef, QueueDeclaration } from '../../../core/ports/queues.ts'
 import type { Publication } from '../../../core/publication.ts'
+import { isDefaultDeadLetters } from '../../../core/queues/dead-letter-queue.ts'
 import { topicAckOf, queueBase, queueOfTopic } from '../../../core/queues/queue-names.ts'
 import { reason } from '../../mqtt/reason-codes.ts'
 import { packetType } from '../../mqtt/wire/packet-types.ts'
@@ -31,13 +32,18 @@ export function ackProperties(delivery: MessageRef, queue: string): Uint8Array {
   return group === '' ? messageId : Buffer.concat([messageId, encodeUserProperty(GROUP_PROPERTY, group)])
 }
 
+/** An ACL that allows `$queue/#` was not written for the queues that the broker creates itself, and would expose their sources' messages. */
+export function isClosedToClients(queue: QueueDeclaration | undefined): boolean {
+  return queue?.connector !== undefined || isDefaultDeadLetters(queue)
+}
+
 export function handleTopicAck(
   declarations: QueueRecords,
   connector: QueueConnections,
   { session }: PublishOrigin,
   { topic, properties }: Pick<Publication, 'topic' | 'properties'>,
 ): Refusal | 'handled' | undefined {
-  if (declarations.get(queueOfTopic(topic))?.connector !== undefined) return refusals.connectorQueue
+  if (isClosedToClients(declarations.get(queueOfTopic(topic)))) return refusals.closedQueue
   const ack = topicAckOf(topic)
   if (ack === undefined) return undefined
   const named = (name: string): string =>
