@@ -1,7 +1,7 @@
 /** Counts the frames, socket writes and bytes between a member and its peers. */
 import { RELAY_INTERVAL_MS } from '../../gossip/relay/machine-relay.ts'
 import { flushIntervalMs } from '../../routing/forward/flush-rounds.ts'
-import { WRITTEN_NOTICE_MS } from '../../src/storage/replication/replica-set.ts'
+import { WRITTEN_NOTICE_MS } from '../../src/storage/replication/replication-frames.ts'
 import { throttledBatches, tickedBatches } from './batching.ts'
 import { gossipLoad } from './gossip-load.ts'
 import { turnMsOf, type MemberRates } from './member-rates.ts'

@@ -9,7 +9,12 @@ import type { StorePosition } from '../../../core/store-position.ts'
 import type { ChangeGroup, ReplicatedStore, ReplicationTarget } from './replicated-store.ts'
 import type { EncodedGroup } from './group-backlog.ts'
 import { ReplicaFeed } from './replica-feed.ts'
-import { type ReplicaState, encodeControl, encodeOperations } from './replication-frames.ts'
+import {
+  type ReplicaState,
+  encodeControl,
+  encodeOperations,
+  WRITTEN_NOTICE_MS,
+} from './replication-frames.ts'
 import type { OwnerIntegrity } from '../integrity/owner-integrity.ts'
 
 export interface ReplicaSetContext extends ClockAndLogger {
@@ -50,8 +55,6 @@ interface Slot {
 
 /** Interval between heartbeats to replica hosts, which use them for failure detection. */
 const HEARTBEAT_MS = 1000
-/** An extra heartbeat tells the hosts of a local commit. It waits this long for the next group, to share its socket write. */
-export const WRITTEN_NOTICE_MS = 5
 /** A probe deletes this key, which has a replicated prefix and is never put. */
 const PROBE_KEY = 'retained-alive/probe'
 

@@ -11,6 +11,9 @@ import { ByteWriter } from '../../../core/byte-writer.ts'
 import type { StoreOperation } from '../../../core/ports/storage/store.ts'
 import type { FetchedRows } from '../integrity/copy-rows.ts'
 
+/** An extra heartbeat tells the hosts of a local commit. It waits this long for the next group, to share its socket write. */
+export const WRITTEN_NOTICE_MS = 5
+
 /** One row of a resync: a key of the owner's store and the fingerprint of its value. */
 export interface IndexRow {
   readonly key: string
