@@ -8,7 +8,7 @@ import type { RetainedReplication } from '../../../routing/retained/retained-rep
 
 interface AwaitedDataContext {
   readonly nodeId: NodeId
-  /** Set for a promoted replica, which has no retained messages of its own and must not wait for another failover. */
+  /** Set for a promoted replica, which has no retained messages of its own and hosts no replica. */
   readonly promotedReplica?: NodeId | undefined
   readonly coordinator: Pick<Coordinator, 'members' | 'replication' | 'hasReplicaOnMember'>
   readonly peers: Pick<ForwardPeers, 'offlineNodes' | 'byId'>
@@ -35,8 +35,20 @@ export class AwaitedData {
     return peers.offlineNodes.filter(
       offline =>
         coordinator.replication.records.replicaHostsOf(offline).includes(nodeId) ||
-        (coordinator.hasReplicaOnMember(offline) && (peers.byId.get(offline)?.queue.count ?? 0) > 0),
+        (coordinator.hasReplicaOnMember(offline) && this.#hasMessagesFor(offline)),
     )
+  }
+
+  /** The offline nodes that a promoted replica has messages for. Its store is deleted after the drain, unlike the disk of a stopped node. */
+  get #recipients(): readonly NodeId[] {
+    const { promotedReplica, peers } = this.#context
+    return promotedReplica === undefined
+      ? []
+      : peers.offlineNodes.filter(offline => this.#hasMessagesFor(offline))
+  }
+
+  #hasMessagesFor(nodeId: NodeId): boolean {
+    return (this.#context.peers.byId.get(nodeId)?.queue.count ?? 0) > 0
   }
 
   /** Says what the drain must wait for; undefined if nothing. `isRemoval`: the node's disk may be deleted afterwards. */
@@ -45,6 +57,9 @@ export class AwaitedData {
     const { failovers } = this
     if (failovers.length > 0)
       return `offline nodes (${failovers.join(', ')}) to return or fail over, because their replica or messages are on this node`
+    const recipients = this.#recipients
+    if (recipients.length > 0)
+      return `offline nodes (${recipients.join(', ')}) to take their messages; start them, or run: grapevine nodes forget`
     const [webhook] = this.#context.webhooks?.awaited ?? []
     if (webhook !== undefined)
       return `the receiver of the webhook ${webhook}, or a member, to take its events`

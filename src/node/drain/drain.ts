@@ -3,7 +3,8 @@
  * migrates the remaining sessions.
  *
  * The node is drained when it has no sessions and runs no promoted replica, the current members have accepted all its forwards, they
- * have flushed theirs to it, and it has no other data that only it could provide (`AwaitedData`). Outboxes for offline nodes may remain.
+ * have flushed theirs to it, and it has no other data that only it could provide (`AwaitedData`). Outboxes for offline nodes may remain,
+ * except on a promoted replica.
  *
  * This class only schedules; `ClusterOwnership.offer` migrates, and no persistent session is ended. Invariants: a session is
  * offered to one member at a time and never while its client is connected; without a target no client is disconnected,

@@ -98,6 +98,24 @@ describe('A node with a replication factor of 3 and no sessions.inSyncReplicasMi
     await assertFailoverKeepsEverything(third)
   })
 
+  it('gets the messages that a machine without sessions had stored for it, although that machine was lost while it was stopped', async () => {
+    await start({ nodes: 3 })
+    publisher.disconnect()
+    publisher = await world.connect('remote', 'node-1', { cleanStart: true, expirySeconds: 0 })
+    await stop(home.nodeId)
+    await publish(2 * LAG_MS)
+    publisher.disconnect()
+    await world.clock.advance(500)
+    world.node('node-1').loseMachine()
+    await world.clock.advance(20_000)
+    home.boot()
+    await world.clock.advance(10_000)
+    subscriber.connect()
+    await world.clock.advance(10_000)
+    assert.deepEqual(world.receivedBy('subscriber'), [payloadOf('publisher', 1), payloadOf('remote', 1)])
+    assert.ok(home.broker!.coordinator.knownNodes.isRetired('node-1'), 'the failover has completed')
+  })
+
   it('acknowledges at once as the only machine, without a warning', async () => {
     await start({ nodes: 1 })
     assert.equal(home.broker!.replica!.isAwaited, undefined)
