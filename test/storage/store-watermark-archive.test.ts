@@ -58,8 +58,8 @@ describe('StoreWatermarkArchive', () => {
       journal.watermarks.put('visitor', { watermarks })
     }
     const archive = await reopen()
-    const included = [10_000, 20_000, 30_000].filter(incarnation =>
-      archive.mayInclude(group, { incarnation, number: 1 }),
+    const included = [10_000, 20_000, 30_000].filter(first =>
+      archive.mayInclude(group, { incarnation: first + limits.watermarksMax / 2, number: 1 }),
     )
     assert.deepEqual(included, [20_000, 30_000])
   })
