@@ -63,7 +63,9 @@ const contents = fc.record({
 describe("an imported file of Mosquitto's dynamic security plugin", function () {
   this.timeout(60_000 + FILES * 10_000)
   const { path, configOf, start } = inProcessNodes()
-  const startNode = () => start(configOf('a', { auth: { directory: true, anonymous: true } }))
+  // `from-mosquitto` sets `refuseUnreadable` too.
+  const startNode = () =>
+    start(configOf('a', { auth: { directory: true, anonymous: true, refuseUnreadable: false } }))
   const startMosquitto = () =>
     Mosquitto.start([
       'set_tcp_nodelay true',
