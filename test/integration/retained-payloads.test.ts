@@ -7,7 +7,7 @@ const CLUSTER = 'payloads'
 const PAYLOAD = 'firmware plan '.repeat(1000)
 
 /** Uses real etcd, libp2p over TCP, LevelDB on disk and MQTT.js clients. */
-describe('large retained messages in a mesh of three nodes', function () {
+describe('large retained messages in a mesh of three nodes with a replication factor of 2', function () {
   this.timeout(60_000)
   let mesh: RealMesh
 
@@ -26,7 +26,7 @@ describe('large retained messages in a mesh of three nodes', function () {
       config: {
         node: { cluster: CLUSTER },
         retained: { digestIntervalMs: 100 },
-        sessions: { drainTimeoutMs: 0 },
+        sessions: { drainTimeoutMs: 0, replicationFactor: 2 },
       },
     })
   })
