@@ -7,6 +7,7 @@ import { BrokerProcess } from '../support/broker-process.ts'
 
 interface Boot {
   readonly zone?: string
+  readonly replicationFactor?: number
   readonly inSyncReplicasMin?: number
   readonly failoverAfterMs?: number
   readonly onStop?: 'drain' | 'keep'

@@ -76,7 +76,8 @@ describe('The process of a promoted replica', function () {
   ] as const)
     it(title, async () => {
       const isStale = earlier === 'crash'
-      const lease = { leaseTtlMs: 20_000, failoverAfterMs: 20_000 }
+      // Only a sole replica is preloaded.
+      const lease = { leaseTtlMs: 20_000, failoverAfterMs: 20_000, replicationFactor: 2 }
       await Promise.all([boot('a', lease), boot('b', lease)])
       const host = brokers.get('b')!
       const clones = () => readdir(join(dataDir('b'), 'copies/.preload'), { recursive: true }).catch(() => [])

@@ -37,7 +37,7 @@ describe('A broker that is permanently lost with its disk', function () {
   it('fails over to a third machine when its first replica host cannot create the replica on disk', async () => {
     await Promise.all([boot('b'), boot('c')])
     await writeFile(join(dataDir('b'), 'copies', 'a'), 'a file in the place of the copy')
-    await boot('a', { inSyncReplicasMin: 2 })
+    await boot('a', { replicationFactor: 2, inSyncReplicasMin: 2 })
     const client = connect('a', { clientId: 'keeps', clean: true })
     await connected(client)
     assert.match(brokers.get('a')!.output, /replication is making no progress/)
