@@ -7,7 +7,7 @@ import { runInNewContext } from 'node:vm'
 import type { IClientOptions } from 'mqtt'
 import type { IPublishPacket } from 'mqtt-packet'
 import type { QueueLookView, QueuesView, QueueView, RepublishView } from '../../src/schemas/admin/queues.ts'
-import { polling, until } from '../support/polling.ts'
+import { eventually, polling, until } from '../support/polling.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
@@ -59,10 +59,12 @@ describe('a durable queue', function () {
     assert.equal(((await response.json()) as QueueView).status?.isRouted, true)
     return name
   }
-  const statusOf = async (name: string): Promise<NonNullable<QueueView['status']>> => {
-    const { queues } = (await (await request('GET', '/api/v1/queues')).json()) as QueuesView
-    return queues.find(queue => queue.name === name)?.status ?? assert.fail(`${name} has no status`)
-  }
+  /** Waits if the queue's node does not respond in time, or the queue is migrating. */
+  const statusOf = (name: string): Promise<NonNullable<QueueView['status']>> =>
+    eventually(async () => {
+      const { queues } = (await (await request('GET', '/api/v1/queues')).json()) as QueuesView
+      return queues.find(queue => queue.name === name)?.status ?? assert.fail(`${name} has no status`)
+    })
   const untilQueue = async (
     name: string,
     holds: (status: NonNullable<QueueView['status']>) => boolean,

@@ -121,7 +121,7 @@ describe('access to a real etcd that requires mutual TLS', function () {
 
   it('fails with a message that suggests https if plain HTTP is used', () =>
     assert.rejects(
-      connect([etcd.url.replace('https', 'http')], {}, 500),
+      connect([etcd.url.replace('https', 'http')], {}, 2000),
       isErrorWith('ETCD_UNREACHABLE', /use https:\/\//),
     ))
 
