@@ -38,7 +38,9 @@ describe('A broker that is permanently lost with its disk', function () {
   })
 
   it('fails over to another zone if its zone is lost right after a SUBACK, when sessions.inSyncReplicasMin is 2', async () => {
-    const start = (id: string, zone: string): Promise<void> => boot(id, { zone, inSyncReplicasMin: 2 })
+    // A second replica would be in the node's own zone, and could be the only one in sync.
+    const start = (id: string, zone: string): Promise<void> =>
+      boot(id, { zone, replicationFactor: 2, inSyncReplicasMin: 2 })
     await start('c', 'west')
     await Promise.all([start('a', 'east'), start('b', 'east')])
     const client = connect('a', { clientId: 'keeps', clean: true })
