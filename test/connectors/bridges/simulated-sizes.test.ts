@@ -77,7 +77,7 @@ describe('large messages on bridges and links', () => {
     assert.deepEqual(await arrivalsOf(await cloud.client(), size), [size])
   })
 
-  it('a message without room for markers does not loop for ever', async () => {
+  it('a message without room for markers does not loop endlessly', async () => {
     await bridge(cloud, plant, 'out')
     await bridge(plant, cloud, 'out')
     const { length } = await arrivalsOf(await cloud.client(), MIB - HEADER_BYTES, 15)
