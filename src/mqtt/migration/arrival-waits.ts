@@ -20,6 +20,7 @@ import {
   isAwaited,
   heldFrom,
   awaitsBacklog,
+  overtakableTails,
   releasableTails,
 } from './tail-marks.ts'
 
@@ -70,7 +71,11 @@ export class ArrivalWaits {
     session.arrival?.end()
     const arrival: SessionArrival = new SessionArrival(
       this.#budget,
-      () => this.#limitWait(session, arrival),
+      () => {
+        const overtakable = overtakableTails(session.tails)
+        if (overtakable.length > 0) this.late(session.clientId, overtakable)
+        this.#limitWait(session, arrival)
+      },
       // A tail that has caught up stays open while a node is down, and repeats each new message shortly after its direct copy.
       () => session.tails.some(({ isPassed }) => isPassed === true),
     )

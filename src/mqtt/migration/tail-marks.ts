@@ -84,6 +84,12 @@ export function releasableTails(tails: Tails): Tails {
   return behind > 0 ? tails.slice(behind) : tails
 }
 
+/** Returns the tails whose gaps lie behind the open tail of a later owner, so that its messages can overtake those in the gap. */
+export function overtakableTails(tails: Tails): Tails {
+  const lastOpen = tails.findLastIndex(mark => mark.isPassed !== true && mark.heldAt === undefined)
+  return tails.filter((mark, index) => index < lastOpen && mark.heldAt !== undefined)
+}
+
 /** Returns the first queue position reserved for the pending forwards of a returning node, or Infinity. */
 function heldAt(tails: Tails): number {
   return Math.min(...tails.map(mark => mark.heldAt ?? Infinity))

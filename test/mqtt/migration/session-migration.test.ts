@@ -889,6 +889,27 @@ describe('Migration and node failure: a session', function () {
       assert.deepEqual([isGoneFrom(a), isGoneFrom(b), c.broker.stats.tailsLate], [true, true, 0])
     })
 
+    it('counts those messages as late if that node returns before the second owner has caught up', async () => {
+      let [d] = (await cluster.start(['d'])) as [MigrationNode]
+      await subscriberAway()
+      d.gate.hold('a')
+      await publishedLate(d, 'for the first owner')
+      acknowledging(b.dial('x'))
+      await cluster.advance(3000)
+      d.gate.hold('b')
+      await publishedLate(d, 'for both')
+      await cluster.kill(d)
+      await cluster.advance(10_000)
+      a.gate.hold('b')
+      const again = acknowledging(c.dial('x'))
+      await cluster.advance(3000)
+      d = await cluster.restart(d)
+      a.gate.release('b')
+      await cluster.advance(3000)
+      assert.deepEqual(textsOf(again).sort(), ['for both', 'for the first owner'])
+      assert.equal(c.broker.stats.tailsLate, 1)
+    })
+
     for (const atMs of [1, 2, 3, 4]) {
       it(`keeps the message order when it returns to an old owner whose migration tail timed out, and a message is published there ${atMs} ms after the CONNECT`, async () => {
         await subscriberAway()
