@@ -14,10 +14,6 @@ const FAILOVER_HEAD_START_MS = 2000
  * resends the whole store.
  */
 const REBALANCE_AFTER_MS = 600_000
-/** A replica that leaves the same depleted disk twice within this time probably does not fit on it. */
-const OVERFLOW_WINDOW_MS = 3_600_000
-/** The replica then stays away for this long, because each attempt drains the host. */
-const OVERFLOW_RETRY_MS = 600_000
 /** A machine on which replication stalled is not chosen as replica host for this long, if there is an alternative. */
 const AVOIDED_MS = 600_000
 
@@ -44,8 +40,6 @@ export class ReplicaAssignment {
   /** The last time at which the current host was chosen, or no other host was preferred. */
   #hostPreferredMs: number
   #mustMove = false
-  /** By machine: when the replica last left its depleted disk, and when it may return. */
-  readonly #overflows = new Map<string, { readonly atMs: number; readonly retryAtMs: number }>()
   /** By machine: when the replica last stalled on it, for example because of a full disk or a broken link. */
   readonly #stalledAtMs = new Map<string, number>()
   /** True once the replica has stalled on every machine that could host it. */
@@ -113,8 +107,6 @@ export class ReplicaAssignment {
       candidates.filter(member => member.isDiskDepleted === true).map(machineOf),
     )
     const nowMs = this.#clock.now()
-    for (const [machine, { retryAtMs }] of this.#overflows)
-      if (nowMs < retryAtMs && machine !== (this.host && machineOf(this.host))) depletedMachines.add(machine)
     const fullMachines = new Set(candidates.filter(({ health }) => health !== undefined).map(machineOf))
     // New data or a resync would fill a depleted disk completely, which stops its node. A full node sends neither to its current host.
     const isDepleted = (member: Placed): boolean =>
@@ -126,8 +118,7 @@ export class ReplicaAssignment {
     const usable = this.#withoutStalled(
       candidates.filter(member => machineOf(member) !== takenMachine && !wouldOverflow(member)),
     )
-    const overflowing = candidates.find(member => isHost(member) && wouldOverflow(member))
-    if (overflowing !== undefined) this.#leaveDepleted(machineOf(overflowing), nowMs)
+    if (candidates.some(member => isHost(member) && wouldOverflow(member))) this.#mustMove = true
     // A replica would use up the reserve of a host that is low on space, and might not be promotable there.
     const withSpace = usable
       .filter(member => (isHost(member) ? member.health === undefined : !fullMachines.has(machineOf(member))))
@@ -166,14 +157,6 @@ export class ReplicaAssignment {
     if (members.length > 0) this.hasStalledEverywhere = true
     this.#stalledAtMs.clear()
     return members
-  }
-
-  #leaveDepleted(machine: string, nowMs: number): void {
-    for (const [other, { atMs, retryAtMs }] of this.#overflows)
-      if (nowMs - atMs >= OVERFLOW_WINDOW_MS && nowMs >= retryAtMs) this.#overflows.delete(other)
-    const isRepeated = nowMs - (this.#overflows.get(machine)?.atMs ?? -Infinity) < OVERFLOW_WINDOW_MS
-    this.#overflows.set(machine, { atMs: nowMs, retryAtMs: isRepeated ? nowMs + OVERFLOW_RETRY_MS : nowMs })
-    this.#mustMove = true
   }
 
   stop(): void {

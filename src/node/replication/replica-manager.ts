@@ -246,7 +246,10 @@ export class ReplicaManager {
       this.#members.filter(member => machineOf(member) === machineOf(self)).length,
     )
     const fitOn = (host: Placed): Fit => this.#space.fitOn(host, workerCount)
-    this.#space.measure(replication.inSyncHosts)
+    const resyncingHosts = candidates
+      .map(({ nodeId }) => nodeId)
+      .filter(host => replication.rowsCompared(host) > 0)
+    this.#space.measure([...replication.inSyncHosts, ...resyncingHosts])
     for (const assignment of this.#assignments) assignment.locateHost(candidates)
     for (const assignment of this.#assignments) {
       const otherHost = this.#assignments.find(other => other !== assignment)?.host

@@ -11,13 +11,13 @@ export type Fit = 'ample' | 'tight' | 'too-large'
 const AMPLE_FACTOR = 2
 
 interface ReplicaSpacePorts {
-  readonly replication: Pick<StoreReplication, 'storeBytes' | 'rowsCompared'>
+  readonly replication: Pick<StoreReplication, 'storeBytes'>
   readonly room: Pick<Capacity, 'usableDiskBytes'>
 }
 
 export class ReplicaSpace {
   readonly #ports: ReplicaSpacePorts
-  /** By host: the size of the store when its replica was last in sync. */
+  /** By host: the size of the store when its replica was last in sync or being resynchronized. */
   readonly #replicaBytes = new Map<NodeId, number>()
   #storeBytes = 0
 
@@ -25,11 +25,11 @@ export class ReplicaSpace {
     this.#ports = ports
   }
 
-  /** Call before `fitOn`, with the hosts whose replicas have everything that the store holds now. */
-  measure(inSyncHosts: readonly NodeId[]): void {
+  /** Call before `fitOn`, with the hosts that have the whole store, or have begun to receive it in the space that was found for it. */
+  measure(hosts: readonly NodeId[]): void {
     const { room, replication } = this.#ports
     this.#storeBytes = room.usableDiskBytes === Infinity ? 0 : replication.storeBytes()
-    for (const host of inSyncHosts) this.#replicaBytes.set(host, this.#storeBytes)
+    for (const host of hosts) this.#replicaBytes.set(host, this.#storeBytes)
   }
 
   /** Forgets the replicas that their hosts will delete. */
@@ -39,12 +39,9 @@ export class ReplicaSpace {
 
   /** `workerCount` is the number of members on this machine, whose replicas can all go to the same host. */
   fitOn({ nodeId, spareDiskBytes }: Pick<Member, 'nodeId' | 'spareDiskBytes'>, workerCount: number): Fit {
-    const { room, replication } = this.#ports
-    // A running resync has already used a part of the space that it was started with.
-    if (replication.rowsCompared(nodeId) > 0) return 'ample'
     const missingBytes = this.#storeBytes - (this.#replicaBytes.get(nodeId) ?? 0)
     // A member of release 0.7.0 announces no figure, and probably has a disk like this one.
-    const spareBytes = spareDiskBytes ?? room.usableDiskBytes
+    const spareBytes = spareDiskBytes ?? this.#ports.room.usableDiskBytes
     if (spareBytes >= AMPLE_FACTOR * workerCount * missingBytes) return 'ample'
     return spareBytes >= missingBytes ? 'tight' : 'too-large'
   }

@@ -187,6 +187,34 @@ describe('A node with a replication factor of 3 and no sessions.inSyncReplicasMi
       await until(() => inSyncHosts().length === 2, 10_000)
     })
 
+    it('continues an interrupted resync, although the part that has arrived has reduced the free space', async () => {
+      await start({ nodes: 2, backlogFloors: { ...backlogFloors, sessionBytes: 10_000_000 } })
+      for (const nodeId of ['node-0', 'node-1']) setFreeBytes(nodeId, 100_000_000)
+      for (let i = 0; i < 10; i++) await fill()
+      const { nodeId } = world.addMachine()[0]!
+      setFreeBytes(nodeId, 7_000_000)
+      world.conditions.clog(home.nodeId, nodeId, 200)
+      world.node(nodeId).boot()
+      await until(() => hostedBytes(nodeId) > 2_000_000, 60_000)
+      setFreeBytes(nodeId, 7_000_000 - hostedBytes(nodeId))
+      await world.clock.advance(2000)
+      world.node(nodeId).restart('keep')
+      await until(() => !world.node(nodeId).isRunning, 30_000)
+      world.node(nodeId).boot()
+      await until(() => inSyncHosts().length === 2, 60_000)
+    })
+
+    it('returns its replica to a disk as soon as that has recovered, even for the second time', async () => {
+      await start({ nodes: 3 })
+      const { coordinator } = world.node('node-1').broker!
+      for (let round = 0; round < 2; round++) {
+        coordinator.presence.describe({ health: 'the disk is nearly full', isDiskDepleted: true })
+        await until(() => inSyncHosts().length === 1, 5000)
+        coordinator.presence.describe({ health: undefined, isDiskDepleted: undefined })
+        await until(() => inSyncHosts().length === 2, 10_000)
+      }
+    })
+
     for (const replicationFactor of [2, 3])
       it(`does not resync what its host has no space for, with a replication factor of ${replicationFactor}`, async () => {
         await start({ nodes: 3, backlogFloors }, replicationFactor)

@@ -9,7 +9,6 @@ const FULL: Shortage = { health: 'the disk is nearly full' }
 const DEPLETED: Shortage = { ...FULL, isDiskDepleted: true }
 
 describe('A replica whose only possible host has two workers and is low on space', () => {
-  let clock: VirtualClock
   let assignment: ReplicaAssignment
 
   function hostWith(first: Shortage, second: Shortage, owner: Shortage = {}, isNeeded = false) {
@@ -30,8 +29,7 @@ describe('A replica whose only possible host has two workers and is low on space
   }
 
   beforeEach(() => {
-    clock = new VirtualClock()
-    assignment = new ReplicaAssignment(clock, 10, undefined)
+    assignment = new ReplicaAssignment(new VirtualClock(), 10, undefined)
     assert.equal(hostWith({}, {}), 'b')
   })
 
@@ -48,13 +46,6 @@ describe('A replica whose only possible host has two workers and is low on space
   it('does not return to the depleted disk when its owner becomes full too', () => {
     assert.equal(hostWith(DEPLETED, DEPLETED), undefined)
     assert.equal(hostWith(DEPLETED, DEPLETED, FULL), undefined)
-  })
-
-  it('stays away for ten minutes from a disk that is depleted again after its return', async () => {
-    const hosts = [DEPLETED, {}, DEPLETED, {}].map(shortage => hostWith(shortage, shortage))
-    assert.deepEqual(hosts, [undefined, 'b', undefined, undefined])
-    await clock.advance(600_000)
-    assert.equal(hostWith({}, {}), 'b')
   })
 
   it('returns to the depleted disk if acknowledgements wait for it', () => {
