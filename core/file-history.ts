@@ -13,6 +13,13 @@ export interface FileHistory {
 
 export const EMPTY_HISTORY: FileHistory = { versions: [], applied: [] }
 
+const VERSIONS_MAX = 32
+
+/** Returns the versions with `latest` moved or added to the end. */
+export function withLatest(versions: readonly string[], ...latest: readonly string[]): string[] {
+  return [...versions.filter(known => !latest.includes(known)), ...latest].slice(-VERSIONS_MAX)
+}
+
 export const isFileHistory = objectOf({
   versions: listOf(isString),
   applied: listOf(objectOf({ name: isString, fingerprint: isString })),

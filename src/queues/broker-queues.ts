@@ -80,6 +80,8 @@ export class BrokerQueues implements QueueControl, Feature {
   readonly connector: QueueConnections
   readonly clients: ClientQueues
   readonly deadLetters: DefaultDeadLetters
+  /** Configured queues that `start` does not create, because they were deleted and this node's file is outdated (PROTOCOL 22.3). */
+  readonly superseded = new Set<string>()
   /** Called when a partition opens here or is updated, and without a dispatcher when it closes other than by `stop`. */
   onPartitionChanged: (name: string, dispatcher: QueueDispatcher | undefined) => void = () => undefined
   readonly #ports: QueuePorts
@@ -176,7 +178,7 @@ export class BrokerQueues implements QueueControl, Feature {
   start(onReady: () => void): void {
     const { nodeId, clock, coordinator, barrier, configured } = this.#ports
     const mqtt = (this.#mqtt = this.#ports.mqtt())
-    this.#missing = configured
+    this.#missing = configured.filter(({ name }) => !this.superseded.has(name))
     this.#owned = new OwnedQueues({
       clock,
       nodeId,

@@ -17,7 +17,10 @@ const TIMEOUT_MS = 5000
 const POLL_AFTER_TIMEOUT_MS = 1000
 
 interface ConfiguredQueuesPorts extends ClockAndLogger {
-  readonly queues: Pick<QueueControl, 'declared'> & { isRouted(name: string): Promise<boolean> }
+  readonly queues: Pick<QueueControl, 'declared'> & {
+    readonly superseded: ReadonlySet<string>
+    isRouted(name: string): Promise<boolean>
+  }
   readonly confirmation: RouteConfirmation
 }
 
@@ -45,6 +48,7 @@ export class ConfiguredQueues implements Feature {
   }
 
   start(): void {
+    for (const name of this.#ports.queues.superseded) this.#missing.delete(name)
     const declared = new Set(this.#ports.queues.declared().map(({ name }) => name))
     this.#new = [...this.#missing].filter(name => !declared.has(name))
   }

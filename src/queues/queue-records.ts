@@ -3,6 +3,8 @@ import { SettingFollower } from '../../coordination/settings/setting-follower.ts
 import type { SettingContext } from '../../coordination/settings/setting-repair.ts'
 import { allOrNothing } from '../../coordination/settings/setting-writes.ts'
 import type { CoordinationOperation } from '../../core/ports/coordination-store.ts'
+import { EMPTY_HISTORY, withLatest, type FileHistory } from '../../core/file-history.ts'
+import { isSameJson } from '../../core/json-value.ts'
 import { limits } from '../../core/limits.ts'
 import type { QueueCounters, QueueDeclaration, QueueOptions } from '../../core/ports/queues.ts'
 import type { Random } from '../../core/ports/random.ts'
@@ -68,6 +70,12 @@ export class QueueRecords {
     return this.#queues.get(name)
   }
 
+  /** Returns the file history in the queue's tombstone. */
+  historyOfDeleted(name: string): FileHistory | undefined {
+    const record = this.follower.records.get(name)?.value
+    return record?.id === undefined ? record?.fileHistory : undefined
+  }
+
   partsOf(name: string): readonly QueueDeclaration[] {
     const declaration = this.#queues.get(name)
     return declaration === undefined ? [] : partsOf(declaration)
@@ -94,8 +102,15 @@ export class QueueRecords {
       if (found.revision === 0) await this.follower.write(name, found.value, 0)
       return 'exists'
     }
-    const { former, formerRemoteFilters } = found?.value ?? {}
-    const inherited = { ...(former && { former }), ...(formerRemoteFilters && { formerRemoteFilters }) }
+    const { former, formerRemoteFilters, fileHistory } = found?.value ?? {}
+    const { versions, applied } = options.fileHistory ?? EMPTY_HISTORY
+    const inherited = {
+      ...(former && { former }),
+      ...(formerRemoteFilters && { formerRemoteFilters }),
+      ...(fileHistory && {
+        fileHistory: { versions: withLatest(fileHistory.versions, ...versions), applied },
+      }),
+    }
     const declaration = { ...options, id: newNonce(random), ...inherited }
     return (await this.follower.write(name, declaration, found?.revision ?? 0)) ? 'declared' : 'exists'
   }
@@ -113,6 +128,17 @@ export class QueueRecords {
       if (changed === found.value) this.follower.remember(name, found)
       else if (!(await this.follower.write(name, changed, found.revision))) continue
       return 'updated'
+    }
+  }
+
+  /** Like `update`, for the file history of a declaration or a tombstone. */
+  async updateHistory(name: string, change: (current: QueueRecord) => FileHistory): Promise<void> {
+    for (;;) {
+      const found = await this.follower.readLatest(name)
+      if (found === undefined) return
+      const fileHistory = change(found.value)
+      if (isSameJson(fileHistory, found.value.fileHistory)) return
+      if (await this.follower.write(name, { ...found.value, fileHistory }, found.revision)) return
     }
   }
 
@@ -165,7 +191,8 @@ export class QueueRecords {
       const found = await this.follower.readLatest(name)
       if (found?.value.id !== undefined) {
         const former = [...(found.value.former ?? []), found.value.id].slice(-FORMER_MAX)
-        const tombstone = { name, former, formerRemoteFilters: formerRemoteFiltersAfter(found.value) }
+        const formerRemoteFilters = formerRemoteFiltersAfter(found.value)
+        const tombstone = { name, former, formerRemoteFilters, fileHistory: found.value.fileHistory }
         const success = this.#tombstoneEviction()
         if (!(await this.follower.write(name, tombstone, found.revision, { success }))) continue
       }

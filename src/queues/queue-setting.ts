@@ -1,4 +1,5 @@
 /** The stored form of queue and connector declarations, and the order of their versions. */
+import type { FileHistory } from '../../core/file-history.ts'
 import { isNumber, isObject, isString, listOf, objectOf, oneOf, where } from '../../core/json-value.ts'
 import { encodeRecord, parseRecord } from '../../coordination/records/json-record.ts'
 import type { FollowedKind } from '../../coordination/settings/setting-kind.ts'
@@ -13,6 +14,8 @@ interface Tombstone {
   readonly former: readonly string[]
   /** A new bridge with this name resumes the remote session of the deleted one. */
   readonly formerRemoteFilters?: readonly string[] | undefined
+  /** Keeps a node with an older configuration file from creating the queue again. */
+  readonly fileHistory?: FileHistory | undefined
   readonly id?: undefined
 }
 

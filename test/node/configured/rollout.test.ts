@@ -63,10 +63,15 @@ class Rollout {
     await done
   }
 
+  async deleteQueue(): Promise<void> {
+    await this.run(({ queues }) => queues.delete('jobs'))
+  }
+
   /** Returns as soon as the node is ready. */
   async restart(index: number, file = this.#files[index]): Promise<void> {
     const node = this.world.nodes[index]!
     this.#files[index] = file
+    Object.assign(this.world, { queues: configuredQueuesOf(configSchema.parse(file)) })
     node.crash('restart')
     for (let waitedMs = 0; !node.isReady; waitedMs += STEP_MS) {
       assert(waitedMs < 60_000, 'the node has not become ready')
@@ -213,7 +218,75 @@ describe('the rollout of an edited configuration file', () => {
     assert.deepEqual([limit(), rollout.warningsOf(other)], [4096, ''])
   })
 
+  describe('after a deletion of the queue', () => {
+    const withoutQueue = { ...fileOf('v1'), queues: {} }
+
+    for (const isDeletedFirst of [false, true])
+      it(`is not undone by an older file, if the removal ${isDeletedFirst ? 'follows' : 'precedes'} the deletion`, async () => {
+        const rollout = await Rollout.start()
+        if (isDeletedFirst) await rollout.deleteQueue()
+        await rollout.restart(0, withoutQueue)
+        if (!isDeletedFirst) await rollout.deleteQueue()
+        await rollout.restart(1)
+        rollout.records[2] = undefined
+        await rollout.restart(2)
+        assert.equal(rollout.inForce, ' guarded/v1')
+        assert.match(
+          rollout.warningsOf(1),
+          /^queue jobs was deleted.* newer configuration.*queues create jobs/,
+        )
+        const checks = rollout.world.nodes[1]!.broker!.features.configuredQueues.readiness()
+        assert(
+          checks.every(({ ok, warns }) => ok && warns !== true),
+          'the node has waited for the queue',
+        )
+      })
+
+    it('creates it again when the removal is rolled back', async () => {
+      const rollout = await Rollout.start()
+      await rollout.restart(0, withoutQueue)
+      await rollout.deleteQueue()
+      await rollout.restart(0)
+      await rollout.restart(0, fileOf('v1'))
+      assert.deepEqual([rollout.inForce, rollout.warningsOf(0)], ['v1 guarded/v1', ''])
+    })
+
+    it('creates it again only from the newest file, which older files still do not undo', async () => {
+      const rollout = await Rollout.start()
+      await rollout.restart(0, fileOf('v2', { ordered: true }))
+      await rollout.deleteQueue()
+      await rollout.restart(1)
+      assert.equal(rollout.inForce, ' guarded/v2')
+      await rollout.restart(0)
+      rollout.records[2] = undefined
+      await rollout.restart(2)
+      assert.partialDeepStrictEqual(rollout.features.queues.records.get('jobs'), { ordered: true })
+      assert.match(rollout.warningsOf(2), /queue jobs differs .* newer configuration/)
+    })
+
+    it('is not undone on an empty disk once the admin API has created the queue as the newest file has it', async () => {
+      const rollout = await Rollout.start()
+      await rollout.restart(0, fileOf('v2'))
+      await rollout.deleteQueue()
+      await rollout.run(({ queues }) => queues.declare(configSchema.parse(fileOf('v2')).queues.declared[0]!))
+      await rollout.restart(0)
+      rollout.records[1] = undefined
+      await rollout.restart(1)
+      assert.equal(rollout.inForce, 'v2 guarded/v2')
+      await rollout.restart(0, fileOf('v3'))
+      assert.equal(rollout.inForce, 'v3 guarded/v3')
+    })
+  })
+
   describe('over definitions of release 0.7.0', () => {
+    it('keeps a queue deleted that was removed with the upgrade', async () => {
+      const rollout = await Rollout.start('0.7.0')
+      await rollout.restart(0, { ...fileOf('v1'), queues: {} })
+      await rollout.deleteQueue()
+      await rollout.restart(1, fileOf('v1'))
+      assert.equal(rollout.inForce, ' guarded/v1')
+    })
+
     it('applies an edit that comes with the upgrade, which the upgrade of another node does not undo', async () => {
       const rollout = await Rollout.start('0.7.0')
       await rollout.restart(0, fileOf('v2'))

@@ -13,8 +13,10 @@ import type { RuleDefinition } from '../../../../core/ports/rules.ts'
 import type { Features } from '../../assembly/features.ts'
 import { ConfigDrift } from './config-drift.ts'
 import type { Attempt, ConfiguredSetting } from './configured-setting.ts'
+import { ABSENT } from './file-merge.ts'
 import { QueueFollower } from './queue-follower.ts'
-import { RulesFollower } from './rules-follower.ts'
+import { RemovedQueue } from './removed-queue.ts'
+import { RULES_NAME, RulesFollower } from './rules-follower.ts'
 
 const RETRY_MS = 50
 const RETRY_WHEN_READY_MS = 5000
@@ -34,13 +36,15 @@ interface FollowerOptions {
 }
 
 export class ConfigFollower implements Feature {
+  /** `load` reads the tombstones, which `BrokerQueues` loads in this step. */
+  readonly loadBefore = 'links'
   readonly #ports: FollowerPorts
   readonly #reportsDrift: boolean
+  readonly #queues: readonly QueueFollower[]
   readonly #unsettled: Set<ConfiguredSetting>
   /** The contents of `record`, by name. */
   readonly #versions = new Map<string, string>()
   #savedRecord: string | undefined
-  #removed: readonly string[] = []
   #drift: ConfigDrift | undefined
   #hasAttempted = false
   #retryTimer: Timer | undefined
@@ -50,9 +54,10 @@ export class ConfigFollower implements Feature {
     const { features, logger } = ports
     this.#ports = ports
     this.#reportsDrift = reportsDrift
+    this.#queues = queues.map(options => new QueueFollower(options, features.queues, logger))
     this.#unsettled = new Set<ConfiguredSetting>([
       ...(features.rules ? [new RulesFollower(rules, features.rules, logger)] : []),
-      ...queues.map(options => new QueueFollower(options, features.queues, logger)),
+      ...this.#queues,
     ])
     features.configuredQueues.pendingEdits = () => [...this.#unsettled].map(({ name }) => name)
   }
@@ -64,15 +69,19 @@ export class ConfigFollower implements Feature {
       this.#versions.set(name, version)
     }
     const configured = new Set([...this.#unsettled].map(({ name }) => name))
-    this.#removed = [...this.#versions.keys()].filter(name => !configured.has(name))
-    for (const name of this.#removed) this.#versions.delete(name)
+    const { records } = this.#ports.features.queues
+    for (const name of this.#versions.keys())
+      if (!configured.has(name)) this.#unsettled.add(new RemovedQueue(name, records))
+    for (const queue of this.#queues) {
+      if (this.#savedRecord !== undefined) this.#versions.getOrInsert(queue.name, ABSENT)
+      queue.checkTombstone(this.#versions.get(queue.name))
+    }
   }
 
   start(onReady: () => void): void {
     const { features, logger } = this.#ports
-    const { queues } = features
-    if (this.#reportsDrift) this.#drift = new ConfigDrift(this.#removed, queues.records, logger)
-    queues.onKnown(() => this.#drift?.check())
+    if (this.#reportsDrift) this.#drift = new ConfigDrift(logger)
+    features.queues.onKnown(() => this.#drift?.check())
     void this.#attempt().then(() => {
       this.#hasAttempted = true
       onReady()
@@ -116,7 +125,9 @@ export class ConfigFollower implements Feature {
   }
 
   async #saveRecord(): Promise<void> {
-    const text = [...this.#versions].map(line => line.join(' ')).join('\n')
+    // The line of the rules stays, so that a file without definitions has a record too.
+    const lines = [...this.#versions].filter(([name, version]) => version !== ABSENT || name === RULES_NAME)
+    const text = lines.map(line => line.join(' ')).join('\n')
     if (text === this.#savedRecord) return
     this.#savedRecord = text
     // An outdated record undoes no edit, because the cluster knows the order of the versions.

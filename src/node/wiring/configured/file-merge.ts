@@ -3,15 +3,17 @@
  * and work on lists of named definitions: the rules, or a single queue or connector.
  */
 import { hash } from 'node:crypto'
-import type { FileHistory } from '../../../../core/file-history.ts'
+import { withLatest, type FileHistory } from '../../../../core/file-history.ts'
 
 export interface Definition {
   readonly name: string
   readonly filters: readonly string[]
 }
 
-const VERSIONS_MAX = 32
 const FINGERPRINT_LENGTH = 11
+
+/** The version of a file that lacks the queue or connector, or that has no rules. */
+export const ABSENT = versionOf([])
 
 /** Identifies a version of the definitions. It is stored, so its encoding must not change. */
 export function versionOf(definitions: readonly Definition[]): string {
@@ -46,9 +48,7 @@ export function mergeFile<Item extends Definition>(
   history: FileHistory,
 ): { readonly definitions: readonly Item[]; readonly history: FileHistory } | undefined {
   const version = versionOf(file)
-  const versions = isEdit(version, previous, history.versions)
-    ? [...history.versions.filter(known => known !== version), version].slice(-VERSIONS_MAX)
-    : history.versions
+  const versions = versionsAfter(version, previous, history.versions)
   if (versions.at(-1) !== version) return undefined
   // An operator may have applied the version in force through the API, as after a refusal.
   const base = versionOf(stored) === history.versions.at(-1) ? fingerprintsOf(stored) : history.applied
@@ -58,6 +58,15 @@ export function mergeFile<Item extends Definition>(
     return (followsFile ? named(file, name) : current) ?? []
   })
   return { definitions, history: { versions, applied: fingerprintsOf(file) } }
+}
+
+/** Returns the cluster's versions once a node has started with `version`. The last one is in force. */
+export function versionsAfter(
+  version: string,
+  previous: string | undefined,
+  versions: readonly string[],
+): readonly string[] {
+  return isEdit(version, previous, versions) ? withLatest(versions, version) : versions
 }
 
 /** A version that the cluster has had before is an edit only as a rollback. Otherwise the node is merely behind the rollout. */

@@ -15,8 +15,10 @@ import {
   type ConfiguredSetting,
   type PartitionReport,
 } from './configured-setting.ts'
-import { fingerprintsOf, mergeFile, versionOf } from './file-merge.ts'
+import { ABSENT, fingerprintsOf, mergeFile, versionOf, versionsAfter } from './file-merge.ts'
 import { definitionOf, differingKeys, remedyFor, withDefaults } from './queue-definitions.ts'
+
+const DELETED = 'deleted'
 
 interface Plan {
   /** The declaration to store. */
@@ -45,11 +47,21 @@ export class QueueFollower implements ConfiguredSetting {
     this.#logger = logger
   }
 
+  /** Keeps an outdated file from creating a deleted queue again. Call it before `BrokerQueues` starts. */
+  checkTombstone(previous: string | undefined): void {
+    const history = this.#queues.records.historyOfDeleted(this.name)
+    if (
+      history !== undefined &&
+      versionsAfter(this.version, previous, history.versions).at(-1) !== this.version
+    )
+      this.#queues.superseded.add(this.name)
+  }
+
   async apply(attempt: Attempt): ReturnType<ConfiguredSetting['apply']> {
     const { previous = this.version } = attempt
-    this.#isEdited ||= previous !== this.version && previous !== ''
+    this.#isEdited ||= ![this.version, ABSENT, ''].includes(previous)
     const cached = this.#queues.records.get(this.name)
-    if (cached === undefined) return this.#isEdited ? 'missing' : 'settled'
+    if (cached === undefined) return this.#isEdited && !this.#isSuperseded ? 'missing' : 'settled'
     // `BrokerQueues` reports a queue that has the name of a connector, and the reverse.
     if (this.#isOtherKind(cached)) return 'settled'
 
@@ -65,17 +77,26 @@ export class QueueFollower implements ConfiguredSetting {
 
   differences(): readonly string[] | undefined {
     const stored = this.#queues.records.get(this.name)
-    if (stored === undefined) return undefined
+    if (stored === undefined) return this.#isSuperseded ? [DELETED] : undefined
     return this.#isOtherKind(stored) ? [] : differingKeys(this.#options, stored)
   }
 
   explain(keys: readonly string[]): string {
     const kind = this.#options.connector === undefined ? 'queue' : 'connector'
+    if (keys.includes(DELETED)) {
+      const command =
+        kind === 'queue' ? `queues create ${this.name}` : `connectors apply ${this.name} --file FILE`
+      return `${kind} ${this.name} was deleted, and is not created again because ${SUPERSEDED}; correct the configuration, or run grapevine ${command}`
+    }
     const cause = this.#obstacle === undefined ? '' : ` because ${this.#obstacle}`
     return (
       `${kind} ${this.name} differs between this node's configuration and the cluster (${keys.join(', ')}), ` +
       `and the cluster's definition stays in use${cause}; correct the configuration, or run ${remedyFor(this.#options, keys)}`
     )
+  }
+
+  get #isSuperseded(): boolean {
+    return this.#queues.superseded.has(this.name)
   }
 
   #isOtherKind({ connector }: QueueDeclaration): boolean {

@@ -5,11 +5,10 @@ import type { RuleDefinition, RuleList } from '../../../../core/ports/rules.ts'
 import type { BrokerRules } from '../../../rules/broker-rules.ts'
 import { rulesSchema } from '../../../rules/pipeline/rule-schema.ts'
 import { SUPERSEDED, type Attempt, type ConfiguredSetting } from './configured-setting.ts'
-import { fingerprintsOf, historyOf, mergeFile, versionOf } from './file-merge.ts'
+import { ABSENT, fingerprintsOf, historyOf, mergeFile, versionOf } from './file-merge.ts'
 
 /** No queue can have this name. */
 export const RULES_NAME = '#rules'
-const NO_RULES = versionOf([])
 
 export class RulesFollower implements ConfiguredSetting {
   readonly name = RULES_NAME
@@ -30,7 +29,7 @@ export class RulesFollower implements ConfiguredSetting {
   }
 
   async apply({ previous }: Attempt): Promise<'settled'> {
-    this.#hasOpinion ||= (previous ?? NO_RULES) !== NO_RULES
+    this.#hasOpinion ||= (previous ?? ABSENT) !== ABSENT
     if (!this.#hasOpinion) return 'settled'
     const isEdited = await this.#rules.follow(stored => this.#merge(stored, previous))
     if (isEdited)
@@ -61,7 +60,7 @@ export class RulesFollower implements ConfiguredSetting {
 
   /** For a list that release 0.7.0 has written. A first revision that shares a rule with this file was stored from its predecessor. */
   #inferredHistory({ revision, rules }: RuleList, previous: string | undefined): FileHistory {
-    if (previous === NO_RULES) return EMPTY_HISTORY
+    if (previous === ABSENT) return EMPTY_HISTORY
     if (previous === versionOf(rules)) return historyOf(rules)
     // After a change through the API, any difference may be intended.
     if (revision > 1) return { versions: [], applied: fingerprintsOf(this.#configured) }
