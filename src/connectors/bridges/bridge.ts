@@ -116,7 +116,7 @@ export class Bridge implements ConnectorDriver {
     }
     try {
       await importer?.connected
-      const listener = this.#listener(importer, retained, events)
+      const listener = this.#listener(importer, retained, detector, events)
       const connected = await this.#remote.withNextUrl(next => this.#connect((url = next), listener))
       client = connected
       if (this.#isStopped || this.#attempt !== attempt) throw new Error('the attempt was abandoned')
@@ -169,6 +169,7 @@ export class Bridge implements ConnectorDriver {
   #listener(
     importer: BridgeImporter | undefined,
     retained: RetainedReconciliation,
+    detector: LoopDetector,
     events: DestinationEvents,
   ): RemoteListener {
     const onLost = (error: RemoteError): void => events.lost(error.message)
@@ -176,6 +177,7 @@ export class Bridge implements ConnectorDriver {
     return {
       onMessage: (message, acknowledge) => {
         const topic = this.#topics.toLocal(message.topic)
+        if (topic !== undefined) detector.imported(topic, message.payload)
         // The bridge's own will must not overwrite its state in this cluster.
         if (message.topic === this.#notifier?.topic && topic === message.topic) importer.skip(acknowledge)
         else if (topic === undefined) importer.import(message, topic, acknowledge)

@@ -5,6 +5,8 @@
  * message returns only after it has been sent. So when a message keeps repeating, a *trial* holds its topic and releases it in rounds of
  * growing length. The message is looping if in every round it returns at once, and then stays away. Any other pattern ends the trial.
  *
+ * A client that repeats its request after each response would pass for a loop too, so no trial begins while the bridge imports responses.
+ *
  * The topic is then known to be cyclic, and each later message of it is expected to return once, and is not sent again.
  */
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
@@ -18,6 +20,8 @@ const RETURN_MS_MIN = 100
 const ROUNDS = [3, 6, 9, 12]
 /** A slow repetition needs a longer trial, so each this many ms between its messages postpone the trial by one message. */
 const GAP_MS_PER_REPEAT = 250
+/** Two repetitions show whether a response arrives between them each time. */
+const FIRST_TRIAL_AT_REPEATS = 2
 /** After a trial that has found no loop, the next one waits for this many times as many repetitions. */
 const RETRIAL_FACTOR = 4
 const CYCLIC_TOPICS_MAX = 100_000
@@ -34,6 +38,7 @@ export type Release = (verdict?: SendVerdict) => void
 /** A series of identical messages. Times are wall times, like `ConnectorMessage.enqueuedUs`. */
 interface Series {
   sentAtMs: number
+  previousSentAtMs: number
   repeats: number
   /** The longest time from sending a message to the arrival of the next. */
   gapMs: number
@@ -66,10 +71,16 @@ export class LoopDetector {
   /** By topic. */
   readonly #trials = new Map<string, Trial>()
   readonly #cycles = new Map<string, Cycle>()
+  /** When each topic last had an import that may be a response. */
+  readonly #responses: RecentMessages<number>
+  /** The latest time from which on one topic has had two such imports. */
+  #twoResponsesSinceMs = -Infinity
+  #lastSentAtMs = -Infinity
 
   constructor(clock: Clock) {
     this.#clock = clock
     this.#series = new RecentMessages(clock, CYCLE_MS_MAX)
+    this.#responses = new RecentMessages(clock, 2 * CYCLE_MS_MAX)
   }
 
   get isHolding(): boolean {
@@ -95,14 +106,26 @@ export class LoopDetector {
     const known = mayLoop ? this.#series.get(fingerprint) : undefined
     const gapMs = arrivedAtMs - (known?.sentAtMs ?? -Infinity)
     if (known !== undefined && this.#isExpectedReturn(topic, known, arrivedAtMs)) return release('written')
+    const hasResponses = this.#twoResponsesSinceMs >= (known?.previousSentAtMs ?? Infinity)
     this.#send(topic, fingerprint, release)
     if (known === undefined || gapMs > CYCLE_MS_MAX) return
     known.gapMs = Math.max(known.gapMs, gapMs)
     if (++known.repeats < known.trialAtRepeats + Math.floor(known.gapMs / GAP_MS_PER_REPEAT)) return
+    if (hasResponses) return
     known.trialAtRepeats = RETRIAL_FACTOR * known.repeats
     const returnMs = Math.min(CYCLE_MS_MAX, Math.max(RETURN_MS_MIN, 2 * known.gapMs))
     const counts = { sent: 1, prompt: 0, other: 0 }
     this.#startRound(topic, { fingerprint, series: known, returnMs, held: [], round: 0, counts })
+  }
+
+  /** Call for each message that the bridge imports. One that the bridge also sends is an echo or is looping itself, and is no response. */
+  imported(localTopic: string, payload: Uint8Array): void {
+    const nowMs = this.#clock.wallNow()
+    if (nowMs - this.#lastSentAtMs > CYCLE_MS_MAX) return
+    if (this.#series.get(fingerprintOf({ topic: localTopic, payload })) !== undefined) return
+    const previousMs = this.#responses.get(localTopic) ?? -Infinity
+    this.#twoResponsesSinceMs = Math.max(this.#twoResponsesSinceMs, previousMs)
+    this.#responses.set(localTopic, nowMs)
   }
 
   /** Abandons the held messages, which the sender repeats on its next connection. */
@@ -127,12 +150,14 @@ export class LoopDetector {
     const sentAtMs = this.#clock.wallNow()
     const series = this.#series.get(fingerprint) ?? {
       sentAtMs,
+      previousSentAtMs: sentAtMs,
       repeats: 0,
       gapMs: 0,
-      trialAtRepeats: 1,
+      trialAtRepeats: FIRST_TRIAL_AT_REPEATS,
       unreturned: 0,
     }
-    series.sentAtMs = sentAtMs
+    series.previousSentAtMs = series.sentAtMs
+    series.sentAtMs = this.#lastSentAtMs = sentAtMs
     this.#series.set(fingerprint, series)
     const cycle = this.#cycles.get(topic)
     if (cycle !== undefined && cycle.evidence !== fingerprint) {
@@ -167,7 +192,7 @@ export class LoopDetector {
     }
     if (this.#cycles.size >= CYCLIC_TOPICS_MAX) this.#cycles.clear()
     this.#cycles.set(topic, { evidence: trial.fingerprint, awaitedSinceMs: undefined })
-    Object.assign(trial.series, { repeats: 0, trialAtRepeats: 1 })
+    Object.assign(trial.series, { repeats: 0, trialAtRepeats: FIRST_TRIAL_AT_REPEATS })
     this.#release(topic, trial, trial.fingerprint)
   }
 

@@ -4,6 +4,8 @@ import type { Clock } from '../../../core/ports/clock.ts'
 import type { ConnectorMessage } from '../../../core/ports/connectors.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { ECHO, hasCrossed, hasVisited, markBridged, placeOf } from '../../mqtt/bridges/loop-marker.ts'
+import { packetType } from '../../mqtt/wire/packet-types.ts'
+import { property, walkProperties } from '../../mqtt/wire/properties.ts'
 import { PublishEncoder } from '../../mqtt/wire/publish-encoder.ts'
 import type { LoopDetector, Release } from './loop-detector.ts'
 import { fingerprintOf, RecentMessages } from './recent-messages.ts'
@@ -55,7 +57,8 @@ export class LoopPrevention {
   admit(message: ConnectorMessage, packetBytesMax: number, detector: LoopDetector, release: Release): void {
     const isRelayed = hasCrossed('bridge', message)
     if (isRelayed && this.#isFromRemote(message)) return release('written')
-    const mayLoop = isRelayed || !this.hasRoomForMarkers(message, packetBytesMax)
+    const mayLoop =
+      (isRelayed && !isRequestOrResponse(message)) || !this.hasRoomForMarkers(message, packetBytesMax)
     if (mayLoop || detector.watches(message.topic)) detector.pass(message, mayLoop, release)
     else release()
   }
@@ -85,4 +88,14 @@ export class LoopPrevention {
     if (count > 0) this.#echoes.set(fingerprint, count - 1)
     return count > 0
   }
+}
+
+/** A message that still has its Response Topic or Correlation Data has not come through a broker that strips properties. */
+function isRequestOrResponse({ properties }: ConnectorMessage): boolean {
+  if (properties === undefined) return false
+  let isFound = false
+  walkProperties(properties, 0, properties.length, packetType.publish, id => {
+    isFound ||= id === property.responseTopic || id === property.correlationData
+  })
+  return isFound
 }

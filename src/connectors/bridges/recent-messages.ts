@@ -8,7 +8,7 @@ export function fingerprintOf({ topic, payload }: Pick<Publication, 'topic' | 'p
   return `${hashText(asBuffer(payload).toString('latin1'))} ${payload.length} ${topic}`
 }
 
-/** Values by fingerprint. Each is forgotten one to three periods after it was set. */
+/** Values by fingerprint or topic. Each is forgotten one to three periods after it was set. */
 export class RecentMessages<Value> {
   readonly #clock: Clock
   readonly #periodMs: number
@@ -21,14 +21,14 @@ export class RecentMessages<Value> {
     this.#periodMs = periodMs
   }
 
-  get(fingerprint: string): Value | undefined {
+  get(key: string): Value | undefined {
     this.#rotate()
-    return this.#current.get(fingerprint) ?? this.#previous.get(fingerprint)
+    return this.#current.get(key) ?? this.#previous.get(key)
   }
 
-  set(fingerprint: string, value: Value): void {
+  set(key: string, value: Value): void {
     this.#rotate()
-    this.#current.set(fingerprint, value)
+    this.#current.set(key, value)
   }
 
   #rotate(): void {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
-import { Regions, type Region } from '../../mqtt/bridges/regions.ts'
+import { property } from '../../../src/mqtt/wire/properties.ts'
+import { Regions, type Client, type Region } from '../../mqtt/bridges/regions.ts'
 
 const OUT = [{ filter: 'fleet/#' }]
 const IN = [{ filter: 'fleet/#', direction: 'in' }]
@@ -64,6 +65,36 @@ describe('bridges with default options', () => {
       })
   })
 
+  describe('between a client that polls and its responder', () => {
+    const REQUESTS = 10
+
+    /** Repeats a request as soon as its response arrives. Returns the number of responses after five seconds, which allows no delay. */
+    async function poll(more: Parameters<Client['publish']>[2] = {}): Promise<number> {
+      const [poller, responder] = [await site.client('fleet/response'), await cloud.client('fleet/request')]
+      for (let sent = 0, answered = 0, step = 0; step < 100; step++) {
+        if (sent === poller.messages.length && sent++ < REQUESTS)
+          poller.publish('fleet/request', 'status?', more)
+        for (; answered < responder.messages.length; answered++)
+          responder.publish('fleet/response', 'ok', more)
+        await regions.pass(0.05)
+      }
+      return poller.messages.length
+    }
+
+    it('pass every identical request and response at once', async () => {
+      await bridge(hub, cloud, { topics: BOTH })
+      await bridge(hub, site, { topics: BOTH })
+      assert.equal(await poll(), REQUESTS)
+    })
+
+    it('pass every request with Correlation Data, also if the response takes another bridge', async () => {
+      await bridge(hub, cloud, { topics: [{ filter: 'fleet/request' }] })
+      await bridge(site, hub, { topics: [{ filter: 'fleet/request' }] })
+      await bridge(cloud, site, { topics: [{ filter: 'fleet/response' }] })
+      assert.equal(await poll({ properties: Uint8Array.of(property.correlationData, 0, 1, 7) }), REQUESTS)
+    })
+  })
+
   describe('in a cycle', () => {
     it('deliver a message once to each cluster of a ring', async () => {
       await bridge(site, hub)
@@ -97,8 +128,8 @@ describe('bridges with default options', () => {
         await bridge(hub, site, MQTT3)
       })
 
-      it('end the first loop of a topic after five rounds, and later ones after one', async () => {
-        assert.deepEqual(await copiesOf(site, 'on', 10), [6, 6, 0])
+      it('end the first loop of a topic after six rounds, and later ones after one', async () => {
+        assert.deepEqual(await copiesOf(site, 'on', 10), [7, 7, 0])
         assert.match(hub.statuses[0]?.lastError?.text ?? '', /cycle of bridges/)
         assert.deepEqual(await copiesOf(site, 'off'), [2, 2, 0])
       })
@@ -113,6 +144,22 @@ describe('bridges with default options', () => {
         const { length } = reader.messages
         await regions.pass(5)
         assert.equal(reader.messages.length, length)
+      })
+
+      it('do not take the echoes of a looping message for responses', async () => {
+        await bridge(hub, site, { topics: BOTH, ...MQTT3 })
+        assert.equal((await copiesOf(site, 'on', 10))[0], 7)
+      })
+
+      it('end a loop while the bridge imports other messages', async () => {
+        await bridge(hub, site, { topics: [...OUT, { filter: 'other/#', direction: 'in' }], ...MQTT3 })
+        const [sensor, reader] = [await site.client(), await hub.client('fleet/#')]
+        sensor.publish('fleet/a', 'on')
+        for (let i = 0; i < 200; i++) {
+          sensor.publish(`other/${i % 20}`, i)
+          await regions.pass(0.05)
+        }
+        assert(reader.messages.length <= 8, `the message has circled ${reader.messages.length} times`)
       })
 
       it('relay repeated messages again once the cycle is gone', async () => {
