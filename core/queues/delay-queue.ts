@@ -27,6 +27,10 @@ export function isEnvelopeTopic(topic: string): boolean {
   return topic.startsWith(PREFIX)
 }
 
+export function connectorOfEnvelope(topic: string): string | undefined {
+  return isEnvelopeTopic(topic) ? topic.slice(PREFIX.length) : undefined
+}
+
 /** Returns the queue's filter. It ends with a real wildcard, because the routing indexes treat every filter with a `+` as a wildcard. */
 export function envelopeFilter(name: string): string {
   return `${envelopeTopic(name)}/#`

@@ -50,7 +50,7 @@ export function newMqttStats() {
     publishesOverLimit: 0,
     /** Messages to a durable queue's topic that were refused because the queue was full or did not exist. */
     publishesUnqueued: 0,
-    /** Messages of MQTT 3 clients that were acknowledged and discarded; see `FailedPublishes`. */
+    /** Messages of MQTT 3 clients that became dead letters; see `FailedPublishes`. */
     publishesAbandoned: 0,
     /** Messages refused because the node was low on disk or memory. */
     publishesNoSpace: 0,

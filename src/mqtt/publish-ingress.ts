@@ -39,6 +39,8 @@ export interface QueueTopics {
   intercept(origin: PublishOrigin, message: Publication): Refusal | 'handled' | undefined
   /** Returns why clients cannot publish to this `$queue/…` topic at all. */
   refusalOfTopic(topic: string): Refusal | undefined
+  /** True if the message is addressed to a queue or delay connector that would refuse it even when empty. */
+  exceedsMaxBytes(message: Publication): boolean
 }
 
 interface IngressServices
@@ -425,10 +427,16 @@ export class PublishIngress {
     const { source } = origin
     const { queues } = this.#services
     if (this.#isRetainRefused(source, message, slot !== undefined)) return refusals.retainedFull
-    if (queues === undefined || !isQueueFilter(message.topic)) return undefined
     const mayRefuse =
-      source.queueRefusal === 'always' || (source.queueRefusal === 'unretained' && !message.retain)
-    if (slot !== undefined && mayRefuse) this.#allowQueueRefusal(source, slot)
+      slot !== undefined &&
+      (source.queueRefusal === 'always' || (source.queueRefusal === 'unretained' && !message.retain))
+    // The queue itself would report that it is full, and an MQTT 3 client would repeat the message without end.
+    if (mayRefuse && source === sources.client && queues?.exceedsMaxBytes(message) === true) {
+      this.#services.stats.publishesUnqueued++
+      return refusals.queueTooSmall
+    }
+    if (queues === undefined || !isQueueFilter(message.topic)) return undefined
+    if (mayRefuse) this.#allowQueueRefusal(source, slot)
     return source.message === 'internal' ? undefined : queues.intercept(origin, message)
   }
 

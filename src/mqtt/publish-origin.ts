@@ -72,6 +72,8 @@ export const sources = {
     retainRefusal: 'acknowledged',
     queueRefusal: 'always',
   },
+  /** A redriven MQTT 3 message that had failed at every attempt. It passed the ACL when it arrived. */
+  refused: { kind: 'client', message: 'stored', retainRefusal: 'acknowledged', queueRefusal: 'always' },
   /** A delayed message that is due. It passed the ACL, the hook and the rules when it arrived. */
   delayed: {
     kind: 'queue',

@@ -24,6 +24,7 @@ export const refusals = {
     'a backlog is at its share of the disk, or a node is low on disk space or memory; retry later',
   ),
   queueFull: refusal(reason.quotaExceeded, 'the queue is full; retry later'),
+  queueTooSmall: failure(reason.quotaExceeded, 'the message is larger than the maxBytes of its queue'),
   queueUnknown: failure(reason.topicNameInvalid, 'the queue does not exist; create it first'),
   closedQueue: refusal(
     reason.notAuthorized,

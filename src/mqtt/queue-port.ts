@@ -1,11 +1,20 @@
 /** The interface through which connections, handlers and sessions use durable queues. `ClientQueues` implements it. */
 import type { ClientId, FencingToken } from '../../core/ids.ts'
+import type { Publication } from '../../core/publication.ts'
 import type { MqttServices } from './mqtt-services.ts'
 import { Session } from './session/session.ts'
 import type { RequestedSubscription, SubscribePacket } from './wire/control-decoder.ts'
 import type { QueueTopics } from './publish-ingress.ts'
 
+export interface RefusedPublisher {
+  readonly tenant: string | undefined
+  readonly clientId: ClientId | undefined
+  readonly username: string | undefined
+}
+
 export interface QueuePort extends QueueTopics {
+  /** Stores an MQTT 3 message that has failed at every attempt as a dead letter. Resolves to false if that is not possible now. */
+  storeRefused(publisher: RefusedPublisher, message: Publication): Promise<boolean>
   /** Called when another node owns the session. Returns true for a partition that must be kept until its messages have been moved. */
   disown(clientId: ClientId): boolean
   /** True while a partition is kept after `disown`. Claiming its name would replace it. */

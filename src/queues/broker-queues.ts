@@ -50,7 +50,7 @@ import { QueueUsage } from './queue-usage.ts'
 import { partitionBalancer } from './placement/partition-balancer.ts'
 import { RivalResizes } from './placement/rival-resizes.ts'
 import { reclaimCheck } from './placement/reclaim-watch.ts'
-import { sources, type PublishSource } from '../mqtt/publish-origin.ts'
+import { sources, type PublishOrigin } from '../mqtt/publish-origin.ts'
 
 const CHECK_INTERVAL_MS = 1000
 const LOAD_TIMEOUT_MS = 30_000
@@ -93,10 +93,10 @@ export class BrokerQueues implements QueueControl, Feature {
   #mqtt: MqttBroker | undefined
   readonly #publish = async (
     message: Publication,
-    source: PublishSource = sources.transfer,
+    origin: PublishOrigin = { source: sources.transfer },
   ): Promise<boolean> => {
     if (this.#mqtt === undefined) throw new Error('the node has not joined')
-    return (await this.#mqtt.publications.publishAndWait(message, { source })) === undefined
+    return (await this.#mqtt.publications.publishAndWait(message, origin)) === undefined
   }
   /** Queues from the configuration that have not been declared yet. */
   #missing: readonly QueueOptions[] = []
@@ -141,6 +141,7 @@ export class BrokerQueues implements QueueControl, Feature {
     this.#usage = new QueueUsage(this.records)
     this.clients = new ClientQueues({
       usage: this.#usage,
+      deadLetters: this.deadLetters,
       declarations: this.records,
       connector: this.connector,
       epoch: () => coordinator.epoch.current,

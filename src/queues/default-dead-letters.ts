@@ -1,11 +1,14 @@
 /** Creates a default dead-letter queue (core/queues/dead-letter-queue.ts) when its first message is due. */
+import { newNonce } from '../../coordination/store/store-calls.ts'
 import { pause } from '../../core/backoff.ts'
 import { errorMessage } from '../../core/errors.ts'
 import { ThrottledLog } from '../../core/logging/throttled-log.ts'
-import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
+import type { BasePorts } from '../../core/ports/base-ports.ts'
 import type { Publication } from '../../core/publication.ts'
 import { queueOfTopic } from '../../core/queues/queue-names.ts'
+import type { RefusedPublisher } from '../mqtt/queue-port.ts'
 import { webhookLetterOf } from './partition/dead-letter.ts'
+import { refusedLetterOf } from './partition/refused-message.ts'
 import type { NewQueue, QueueRecords } from './queue-records.ts'
 
 const POLL_MS = 50
@@ -18,7 +21,7 @@ const OPTIONS = {
   attemptsMax: 5,
 } as const
 
-interface DefaultDeadLettersPorts extends ClockAndLogger {
+interface DefaultDeadLettersPorts extends BasePorts {
   readonly records: Pick<QueueRecords, 'get'>
   readonly declare: (queue: NewQueue) => ReturnType<QueueRecords['declare']>
   readonly isRouted: (name: string) => Promise<boolean>
@@ -59,6 +62,11 @@ export class DefaultDeadLetters {
   async storeEvents(webhook: string, batchId: string, events: readonly Uint8Array[]): Promise<boolean> {
     const letters = events.map((event, index) => webhookLetterOf(webhook, `${batchId} ${index}`, event))
     return (await Promise.all(letters.map(letter => this.store(letter)))).every(Boolean)
+  }
+
+  /** See `QueuePort.storeRefused`. */
+  storeRefused(publisher: RefusedPublisher, message: Publication): Promise<boolean> {
+    return this.store(refusedLetterOf(publisher, message, newNonce(this.#ports.random))).catch(() => false)
   }
 
   async #prepare(name: string): Promise<boolean> {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Refusal } from '../../core/ports/local-publisher.ts'
 import { refusals } from '../../src/mqtt/publish-refusals.ts'
+import type { QueuePort } from '../../src/mqtt/queue-port.ts'
 import { reason } from '../../src/mqtt/reason-codes.ts'
 import { compileRules } from '../../src/rules/pipeline/rule-set.ts'
 import { silentLogger } from '../support/silent-logger.ts'
@@ -12,9 +13,18 @@ const BAD = 'not JSON'
 describe('An MQTT 3 message that is not published', () => {
   let harness: MqttHarness
   let backend: MemoryClient
+  let deadLetters: string[]
 
   beforeEach(async () => {
-    harness = new MqttHarness()
+    deadLetters = []
+    const queues: Partial<QueuePort> = {
+      storeRefused: async (_publisher, { payload }) => deadLetters.push(Buffer.from(payload).toString()) > 0,
+      createSession: () => undefined,
+      storedForm: ({ subscriptions }) => subscriptions,
+      holdConsumers: () => () => undefined,
+      subscriptionsChanged: () => undefined,
+    }
+    harness = new MqttHarness({}, undefined, true, undefined, queues as QueuePort)
     backend = await harness.connect('backend')
     await harness.subscribe(backend, '#', 0)
   })
@@ -78,11 +88,12 @@ describe('An MQTT 3 message that is not published', () => {
         assert.deepEqual(delivered(), ['1', BAD, '2'])
       })
 
-    it(`is given up and logged after 30 seconds if ${cause} every time, which unblocks the device`, async () => {
+    it(`is dead-lettered and logged after 30 seconds if ${cause} every time, which unblocks the device`, async () => {
       fail()
       assert.equal(await secondsUntilAcknowledged(2), 30)
       assert.equal(await send(['1']), 1)
       assert.deepEqual([delivered(), harness.broker.stats.publishesAbandoned], [['1'], 1])
+      assert.deepEqual(deadLetters, [BAD])
       assert.partialDeepStrictEqual(harness.warnings.at(-1)?.fields, {
         event: 'client.publish-abandoned',
         clientId: 'device',
@@ -134,6 +145,6 @@ describe('An MQTT 3 message that is not published', () => {
   for (const [cause, deny] of Object.entries(denials))
     it(`is acknowledged at once if ${cause}`, async () => {
       deny()
-      assert.deepEqual([await send([BAD]), delivered()], [1, []])
+      assert.deepEqual([await send([BAD]), delivered(), deadLetters], [1, [], []])
     })
 })

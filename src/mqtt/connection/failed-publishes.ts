@@ -2,7 +2,7 @@
  * Decides for how long an MQTT 3 client must repeat a message that the broker fails to process (`Refusal.isFailure`).
  *
  * The client sends nothing new until that message is acknowledged, and the broker cannot tell an outage from a payload that will always
- * fail. It therefore gives the message up in the end. Each worker counts only the attempts that it has seen.
+ * fail. It therefore gives the message up in the end, which makes it a dead letter. Each worker counts only the attempts that it has seen.
  */
 import { evictOldest } from '../../../core/collections/evict-oldest.ts'
 import type { ClientId } from '../../../core/ids.ts'
@@ -39,7 +39,7 @@ export class FailedPublishes {
     this.#stats = stats
     this.#log = new ClientWarning(
       ports,
-      'a message of an MQTT 3 client was acknowledged and discarded, because it failed at every attempt; check the onPublish hook, the rules, and that its queue or delay connector exists',
+      'a message of an MQTT 3 client is kept as a dead letter, because it failed at every attempt; check the onPublish hook, the rules, and that its queue or delay connector exists and is large enough',
       { event: 'client.publish-abandoned' },
     )
   }
@@ -62,9 +62,12 @@ export class FailedPublishes {
     if (streak.attempts < ATTEMPTS_MIN || nowMs - streak.sinceMs < retryMs) return true
     // A hook may recover at any time. The other causes last until an operator acts, so later messages are given up at once.
     if (isHook) this.#streaks.delete(key)
+    return false
+  }
+
+  deadLettered(clientId: ClientId, topic: string): void {
     this.#stats.publishesAbandoned++
     this.#log.note(clientId, topic)
-    return false
   }
 
   #noteHookFailure(clientId: ClientId): void {

@@ -82,7 +82,7 @@ export function handlePublish(
     if (qos === 2) routeExactlyOnce(connection, publication, slot)
     else if (publication !== undefined) route(connection, publication, slot)
   } else slot.fail(verdict)
-  if (connection.version < 5) retryIfFailed(connection, slot, topic)
+  if (connection.version < 5) retryIfFailed(connection, slot, topic, copyPublication)
   connection.scheduleFlush()
   if (!slot.isFull) return 'continue'
   connection.awaitWake()

@@ -3,11 +3,13 @@
  * an acknowledgement, so that the client repeats the message:
  *
  * - At a limit, which is `0x97 Quota exceeded` in MQTT 5, it does so for as long as the limit lasts.
- * - After a failure, it does so until `FailedPublishes` gives the message up.
+ * - After a failure, it does so until `FailedPublishes` gives the message up. The message is acknowledged once it is stored as a dead letter.
  * - A denial is final, and is acknowledged.
  */
+import type { Publication } from '../../../core/publication.ts'
 import { isQueueFilter } from '../../../core/queues/queue-names.ts'
 import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts'
+import { delayTargetOf } from '../delayed/delayed-ingress.ts'
 import type { Refusal } from '../publish-refusals.ts'
 import { reason } from '../reason-codes.ts'
 import { packetType } from '../wire/packet-types.ts'
@@ -24,13 +26,37 @@ export function handleRefusal(connection: Connection, slot: AcknowledgementSlot,
     disconnectUnacknowledged(connection, slot, refusal.reasonCode, refusal.detail)
 }
 
-/** Call after an MQTT 3 client's message has been routed or refused. */
-export function retryIfFailed(connection: Connection, slot: AcknowledgementSlot, topic: string): void {
+/** Call after an MQTT 3 client's message has been routed or refused. `copy` returns the message as the client has sent it. */
+export function retryIfFailed(
+  connection: Connection,
+  slot: AcknowledgementSlot,
+  topic: string,
+  copy: (connection: Connection, topic: string) => Publication,
+): void {
   const { clientId = '', services } = connection
   const { refusal } = slot
-  if (refusal === undefined) services.failedPublishes.passed(clientId, topic)
-  else if (refusal.isFailure === true && services.failedPublishes.failed(clientId, topic, refusal))
+  if (refusal === undefined) return services.failedPublishes.passed(clientId, topic)
+  if (refusal.isFailure !== true) return
+  if (services.failedPublishes.failed(clientId, topic, refusal))
     disconnectUnacknowledged(connection, slot, reason.serverBusy, refusal.detail)
+  else void deadLetter(connection, slot, copy(connection, topic), refusal)
+}
+
+async function deadLetter(
+  connection: Connection,
+  slot: AcknowledgementSlot,
+  message: Publication,
+  { detail }: Refusal,
+): Promise<void> {
+  const { clientId = '', rights, services } = connection
+  // Without a delay connector, the ACL has seen only the `$delayed/` topic, and a redrive would bypass a denial of the target.
+  const target = delayTargetOf(message.topic)
+  if (target !== undefined && rights?.mayWrite(target, message.qos, message.retain) === false) return
+  slot.expect()
+  const isStored = await services.queues?.storeRefused(connection, message)
+  if (isStored === true) services.failedPublishes.deadLettered(clientId, message.topic)
+  else disconnectUnacknowledged(connection, slot, reason.serverBusy, detail)
+  slot.settle()
 }
 
 /** The earlier messages are acknowledged first; otherwise the client would resend them, and subscribers would get duplicates, with every attempt. */

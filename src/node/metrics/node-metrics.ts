@@ -112,7 +112,7 @@ export function nodeMetrics(broker: CoreParts, unlinkedCount: () => number): Met
       ],
       publishesAbandoned: [
         'mqtt_publishes_abandoned',
-        'Messages of MQTT 3 clients that were acknowledged and discarded, because a hook or rule failed at every attempt, or their queue or delay connector did not exist.',
+        'Messages of MQTT 3 clients that became dead letters, because a hook or rule failed at every attempt, or their queue or delay connector was missing or too small.',
       ],
       publishesUnqueued: [
         'mqtt_publishes_unqueued',

@@ -1,5 +1,7 @@
 /** The MQTT layer's port to durable queues. It attaches a consumer for each permitted queue subscription of a connected client. */
 import type { ClientId } from '../../../core/ids.ts'
+import { queuedBytes, type Publication } from '../../../core/publication.ts'
+import { connectorOfEnvelope } from '../../../core/queues/delay-queue.ts'
 import {
   aclTopicOf,
   isQueueFilter,
@@ -8,11 +10,12 @@ import {
   queueBase,
   queueNameOf,
   queueOfTopic,
+  topicAckOf,
   withOption,
   withoutOption,
 } from '../../../core/queues/queue-names.ts'
 import { refusals, type Refusal } from '../../mqtt/publish-refusals.ts'
-import type { QueuePort } from '../../mqtt/queue-port.ts'
+import type { QueuePort, RefusedPublisher } from '../../mqtt/queue-port.ts'
 import { reason } from '../../mqtt/reason-codes.ts'
 import type { Session } from '../../mqtt/session/session.ts'
 import type { SessionClient } from '../../mqtt/session/session-client.ts'
@@ -23,6 +26,7 @@ import { ClientConsumer, OFFSET_PROPERTY } from './client-consumer.ts'
 import { handleTopicAck, isClosedToClients } from './queue-publish.ts'
 import { QueueSession } from '../partition/queue-session.ts'
 import type { QueueConnections } from '../consumers/queue-connections.ts'
+import type { DefaultDeadLetters } from '../default-dead-letters.ts'
 import type { QueueRecords } from '../queue-records.ts'
 import type { QueueUsage } from '../queue-usage.ts'
 
@@ -31,6 +35,7 @@ const GROUP_PROPERTY = 'consumer-group'
 interface ClientQueuesPorts {
   readonly declarations: QueueRecords
   readonly connector: QueueConnections
+  readonly deadLetters: Pick<DefaultDeadLetters, 'storeRefused'>
   readonly usage: Pick<QueueUsage, 'note'>
   /** The current epoch of the coordination store. */
   readonly epoch: () => number
@@ -114,6 +119,19 @@ export class ClientQueues implements QueuePort {
       Iterator.from(declarations.all()).find(group => queueBase(group.name) === name)
     if (queue === undefined) return refusals.queueUnknown
     return isClosedToClients(queue) ? refusals.closedQueue : undefined
+  }
+
+  exceedsMaxBytes(message: Publication): boolean {
+    const { topic } = message
+    const name = isQueueFilter(topic) ? queueOfTopic(topic) : connectorOfEnvelope(topic)
+    const queue = name === undefined ? undefined : this.#ports.declarations.get(name)
+    if (queue?.maxBytes === undefined) return false
+    if (isQueueFilter(topic) && (isClosedToClients(queue) || topicAckOf(topic) !== undefined)) return false
+    return queuedBytes(message) > Math.ceil(queue.maxBytes / (queue.partitions ?? 1))
+  }
+
+  storeRefused(publisher: RefusedPublisher, message: Publication): Promise<boolean> {
+    return this.#ports.deadLetters.storeRefused(publisher, message)
   }
 
   holdConsumers({ clientId, client }: Session): () => void {

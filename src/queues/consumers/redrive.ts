@@ -6,8 +6,9 @@ import { webhookOfSource } from '../../../core/queues/dead-letter-queue.ts'
 import { deliveredTopic } from '../../../core/queues/queue-names.ts'
 import { tenantOfName, tenantOfTopic } from '../../../core/directory/tenant-names.ts'
 import { originOf, redriveOf, republishOf } from '../partition/dead-letter.ts'
+import { refusedMessageOf } from '../partition/refused-message.ts'
 import type { QueueConnections } from './queue-connections.ts'
-import { sources, type PublishSource } from '../../mqtt/publish-origin.ts'
+import { sources, type PublishOrigin } from '../../mqtt/publish-origin.ts'
 import { BACKPRESSURE_TIMEOUT_MS } from '../../mqtt/session/slow-subscribers.ts'
 
 const CREDIT = 100
@@ -21,13 +22,14 @@ export interface RedrivePorts {
   readonly connector: Pick<QueueConnections, 'nodeId' | 'connect' | 'read'>
   readonly webhooks: Pick<WebhookBacklogs, 'redrive'> | undefined
   /** Resolves to true once the message is stored, and to false if it is refused. */
-  readonly publish: (publication: Publication, source: PublishSource) => Promise<boolean>
+  readonly publish: (publication: Publication, origin: PublishOrigin) => Promise<boolean>
   readonly wait: (ms: number) => Promise<void>
 }
 
 /**
- * Redrives up to `count` of the oldest messages to their source queues or webhooks. `available` has the queues that all nodes route to. The queue `name`
- * is read as a stream, so a message that cannot be redriven stays in place. It counts towards `count`, but does not end the operation.
+ * Redrives up to `count` of the oldest messages to their source queues or webhooks, or to the hook and the rules. `available` has the
+ * queues that all nodes route to. The queue `name` is read as a stream, so a message that cannot be redriven stays in place. It
+ * counts towards `count`, but does not end the operation.
  */
 export async function redrive(
   name: string,
@@ -36,12 +38,14 @@ export async function redrive(
   ports: RedrivePorts,
 ): Promise<RedriveResult> {
   const send = async (message: Delivery): Promise<boolean> => {
+    const refused = refusedMessageOf(message.publication)
+    if (refused !== undefined) return ports.publish(refused.message, refused.origin)
     const source = originOf(message.publication)?.source
     if (source === undefined) return false
     const webhook = webhookOfSource(source)
     if (webhook !== undefined) return ports.webhooks?.redrive(webhook, message.publication.payload) ?? false
     if (!available.has(source)) return false
-    return ports.publish(redriveOf(message, { name, id: message.queueId }, source), sources.transfer)
+    return ports.publish(redriveOf(message, { name, id: message.queueId }, source), { source: sources.transfer })
   }
   const { consumer, finish } = mover('redrive', count, ports, async message => {
     const isStored = await send(message).catch(() => false)
@@ -59,14 +63,17 @@ export async function redrive(
  * Queues detect a message that an interrupted call has already given them.
  */
 export function republish(name: string, count: number, ports: RedrivePorts): Promise<number> {
-  const { consumer, finish } = mover('republish', count, ports, async message => {
-    const { queueId, position, publication } = message
-    const topic = deliveredTopic(publication.topic, { name })
-    const copy = republishOf(message, queueId, topic)
+  const send = async (message: Delivery): Promise<boolean> => {
+    const refused = refusedMessageOf(message.publication)
+    if (refused !== undefined) return ports.publish(refused.message, refused.origin)
+    const topic = deliveredTopic(message.publication.topic, { name })
     // The publisher of a direct message chose this topic, so it must not lead into a tenant.
-    const isStored =
-      tenantOfTopic(topic) === tenantOfName(name) &&
-      (await ports.publish(copy, sources.republish).catch(() => false))
+    if (tenantOfTopic(topic) !== tenantOfName(name)) return false
+    return ports.publish(republishOf(message, message.queueId, topic), { source: sources.republish })
+  }
+  const { consumer, finish } = mover('republish', count, ports, async message => {
+    const { queueId, position } = message
+    const isStored = await send(message).catch(() => false)
     attachment.settle({ queueId, position }, isStored ? 'done' : 'again')
     return isStored
   })

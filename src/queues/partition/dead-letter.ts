@@ -116,11 +116,15 @@ export function deadLetterOf(
   }
 }
 
-/** Returns a webhook's event as a dead letter for its default dead-letter queue. A hash of `eventId` takes the place of a position. */
+/** Returns a hash that takes the place of a position, for a dead letter whose source is not a queue. */
+export function positionOf(messageId: string): number {
+  hasher.hash(messageId)
+  return (hasher.high & 0x3fff) * 2 ** 32 + (hasher.low >>> 0)
+}
+
+/** Returns a webhook's event as a dead letter for its default dead-letter queue. */
 export function webhookLetterOf(webhook: string, eventId: string, event: Uint8Array): Publication {
   const source = webhookSource(webhook)
-  hasher.hash(eventId)
-  const position = (hasher.high & 0x3fff) * 2 ** 32 + (hasher.low >>> 0)
   const publication: Publication = {
     topic: source,
     payload: event,
@@ -131,7 +135,7 @@ export function webhookLetterOf(webhook: string, eventId: string, event: Uint8Ar
     publisher: '',
   }
   return deadLetterOf(
-    { position, publication },
+    { position: positionOf(eventId), publication },
     { name: source, id: source },
     defaultDeadLettersOf(source),
     'rejected',
@@ -218,7 +222,7 @@ export function parseTarget(publication: Publication): TargetedMessage | undefin
   return { target, original, isRedriven: !value.endsWith(LATE), enqueuedUs: Number(time) || undefined }
 }
 
-function lastValue({ properties = NONE }: Publication, name: string): string | undefined {
+export function lastValue({ properties = NONE }: Publication, name: string): string | undefined {
   return userPropertiesNamed(name, properties, packetType.publish).at(-1)
 }
 

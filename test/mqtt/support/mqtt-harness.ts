@@ -11,6 +11,7 @@ import { Timeline } from '../../../core/timeline.ts'
 import { unlimitedCapacity } from '../../../sim/ports/unlimited-capacity.ts'
 import { MqttBroker } from '../../../src/mqtt/mqtt-broker.ts'
 import type { MqttOptions } from '../../../src/mqtt/mqtt-options.ts'
+import type { QueuePort } from '../../../src/mqtt/queue-port.ts'
 import type { ProtocolVersion } from '../../../src/mqtt/wire/packet-types.ts'
 import { MemoryStore } from '../../../sim/ports/memory-store.ts'
 import { JournalWriter } from '../../../src/storage/journal-writer.ts'
@@ -230,6 +231,7 @@ export class MqttHarness {
     store?: Store,
     serves = true,
     disk = new Map<string, Uint8Array>(),
+    queues?: QueuePort,
   ) {
     this.#disk = disk
     const { local } = this
@@ -265,6 +267,7 @@ export class MqttHarness {
         retainedPayloads: payloadsHere,
         retainedIndex: new TopicTreeRetainedIndex(),
         access: {},
+        queues,
         willStorage: {
           mayBeOnlyHere: () => false,
           isJournalSufficient: () => false,
