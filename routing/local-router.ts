@@ -18,8 +18,7 @@ import type {
 import type { SeenJournal } from '../core/ports/storage/seen-journal.ts'
 import type { SessionJournal } from '../core/ports/storage/session-journal.ts'
 import { isWillId, type MessageId, type Publication } from '../core/publication.ts'
-import { isEnvelopeTopic } from '../core/queues/delay-queue.ts'
-import { isQueueFilter } from '../core/queues/queue-names.ts'
+import { isRefusableTopic } from '../core/queues/queue-names.ts'
 import { mayBeFrom } from '../core/retained/retained-origin.ts'
 import { eligibility, type Eligibility } from '../core/shared-members.ts'
 import { topicMatches } from '../core/topic.ts'
@@ -197,8 +196,7 @@ export class LocalRouter {
     }
     this.seen.add(id, wasRelayed, qos === 2)
     const isOld = mayBeRepeated && sender !== undefined && this.seen.precedesRestored(id)
-    // A full queue may have refused a message to its own topic, so a higher id does not prove that the message was delivered.
-    const isResent = isOld && !isQueueFilter(received.topic) && !isEnvelopeTopic(received.topic)
+    const isResent = isOld && !isRefusableTopic(received.topic)
     const isNoted = sender === undefined ? isWillId(id) : wasRelayed || qos === 2
     if (!isNoted) return this.#deliverFirst(publication, sender, wasRelayed, isResent)
     let matchCount = 0
@@ -363,11 +361,7 @@ export class LocalRouter {
   offerToQueue(publication: Publication, sender: Sender | undefined): number | undefined {
     const { id } = publication
     if (id === undefined) return undefined
-    if (this.#isQueueFull(publication) && !this.seen.has(id)) {
-      if (sender !== undefined)
-        for (const { subscriber } of this.#index.match(publication.topic)) subscriber.noteRefused?.(id)
-      return undefined
-    }
+    if (this.#isQueueFull(publication) && !this.seen.has(id)) return undefined
     const before = this.journal.appended
     const matchCount = this.deliverOnce(publication, id, sender)
     const { appended } = this.journal

@@ -71,8 +71,6 @@ export interface LocalDelivery {
    * that it must not refuse, such as one for another partition.
    */
   hasRoomFor(publication: Publication): boolean
-  /** Called when a forward is refused because of `hasRoomFor`. Its sender may resend it after later ones. */
-  noteRefused?(id: MessageId): void
   /** True if a delivery at QoS ≥ 1 would stay on this node indefinitely: the client is offline, or this is a durable queue. */
   addsToBacklog?(publication: Publication): boolean
   /** True for a durable queue at its share of the disk, once pausing its publishers has made no room (PROTOCOL 1.17). */

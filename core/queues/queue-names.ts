@@ -7,6 +7,7 @@
 import type { ClientId } from '../ids.ts'
 import type { QueueOptions } from '../ports/queues.ts'
 import { fullTopic, isTenantName, localTopic, tenantOfName } from '../directory/tenant-names.ts'
+import { isEnvelopeTopic } from './delay-queue.ts'
 
 const PREFIX = '$queue/'
 /** A subscription with this prefix reads a queue without consuming from it. */
@@ -92,6 +93,11 @@ export function routedFilters({ name, filters }: Pick<QueueOptions, 'name' | 'fi
 
 export function isQueueFilter(filter: string): boolean {
   return filter.startsWith(PREFIX) || isStreamFilter(filter)
+}
+
+/** True if a full queue can refuse a message to this topic. A higher id from the same sender then does not prove that it was stored. */
+export function isRefusableTopic(topic: string): boolean {
+  return isQueueFilter(topic) || isEnvelopeTopic(topic)
 }
 
 export function isStreamFilter(filter: string): boolean {

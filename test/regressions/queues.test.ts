@@ -95,8 +95,13 @@ describe('A durable queue', () => {
     assert.deepEqual(world.receivedBy('consumer'), ['p-1'])
   })
 
-  for (const refusers of [['node-1', 'node-2'], ['node-2']])
-    it(`stores an acknowledged message once that ${refusers.length === 2 ? 'both owners have' : 'the new owner has'} refused during a migration`, async () => {
+  for (const { what, refusers, restarts = false, isLate = false } of [
+    { what: 'both owners have refused', refusers: ['node-1', 'node-2'] },
+    { what: 'the new owner has refused', refusers: ['node-2'] },
+    { what: 'both owners have refused before a restart', refusers: ['node-1', 'node-2'], restarts: true },
+    { what: 'the old owner has refused, and the new one receives late', refusers: ['node-1'], isLate: true },
+  ])
+    it(`stores an acknowledged message once that, during a migration, ${what}`, async () => {
       const world = await ClusterWorld.start(1, { nodes: 4 })
       const partitionOn = (nodeId: string) =>
         brokerOf(world.node(nodeId)).mqtt.sessions.held.get(queueClientId('jobs'))
@@ -122,6 +127,7 @@ describe('A durable queue', () => {
         partitionOn(nodeId)!.hasRoomFor = () => false
         world.conditions.block(nodeId, 'node-0')
       }
+      if (isLate) world.conditions.block('node-0', 'node-2')
       publisher.publish('$queue/jobs/key', 1)
       publisher.publish('other', 1)
       await advanceUntil(world, () => publisher.outstanding === 0)
@@ -129,7 +135,12 @@ describe('A durable queue', () => {
         assert.equal(brokerOf(world.node(nodeId)).parts.forwarder.receiver.stats.refused, 1)
       world.conditions.unblock('node-3', 'node-1')
       await advanceUntil(world, () => partitionOn('node-1') === undefined)
+      if (restarts) {
+        await world.clock.advance(200)
+        world.node('node-2').crash('killed')
+      }
       for (const nodeId of refusers) world.conditions.unblock(nodeId, 'node-0')
+      world.conditions.unblock('node-0', 'node-2')
       await world.subscribe('consumer', 'node-3', '$queue/jobs')
       await world.clock.advance(10_000)
 

@@ -65,10 +65,6 @@ export class SessionArrival {
     this.onHeld = onHeld
   }
 
-  has(id: MessageId): boolean {
-    return this.#positionOf(id) !== undefined
-  }
-
   /** Remembers a `deliveryId`. Returns true if it was already known. */
   isRepeated(id: MessageId | undefined): boolean {
     if (id === undefined) return false

@@ -5,7 +5,6 @@
  * Invariant: for a journaled session, a message that fills a gap is stored in the same atomic write as the change to `gaps`. Other
  * stored changes that a message causes are appended in the same event loop turn as the message.
  */
-import { evictOldest } from '../../../core/collections/evict-oldest.ts'
 import type { ClientId, Incarnation, NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { LocalMatch } from '../../../core/ports/routing.ts'
@@ -20,7 +19,7 @@ import { isWillId, type MessageId, type Publication } from '../../../core/public
 import type { DeliveryQueue, QueuedMessage } from '../session/delivery-queue.ts'
 import type { SessionSubscriptions } from '../session/session-subscriptions.ts'
 import { DedupWatermarks } from './dedup-watermarks.ts'
-import { deliveryId, idKey } from './delivery-ids.ts'
+import { deliveryId } from './delivery-ids.ts'
 import { IngressGaps } from './ingress-gaps.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { SessionArrival } from './arrival-state.ts'
@@ -62,8 +61,6 @@ export class SessionHistory {
   #hadWills: readonly MessageId[] = []
   /** Wills received while departing. They go into the migration tail; if the snapshot listed them, the new owner would drop them. */
   #tailWills: readonly MessageId[] | undefined
-  /** The `idKey` of forwards that this node has refused. The previous owner may have refused them too, although its watermark covers them. */
-  #refused: Set<string> | undefined
   readonly #session: HistoryOwner
   readonly #services: Pick<MqttServices, 'journal' | 'router'>
 
@@ -293,16 +290,8 @@ export class SessionHistory {
     if (ids.length > 0) (this.watermarks ??= new DedupWatermarks()).add(ids)
   }
 
-  /** See `LocalDelivery.noteRefused`. */
-  noteRefused(id: MessageId): void {
-    const mayBeCovered = this.tails.length > 0 || this.#watermarksFor(id).watermarks?.covers(id) === true
-    if (!mayBeCovered || this.arrival?.has(id) === true) return
-    evictOldest((this.#refused ??= new Set()).add(idKey(id)), limits.queueIdsMax)
-  }
-
   /** Removes a received message from those that the session may have missed. */
   fillGap(id: MessageId): void {
-    this.#refused?.delete(idKey(id))
     const current = this.readWatermarks()
     if (current.gaps?.has(id) !== true) return
     current.gaps.fill(id)
@@ -327,7 +316,7 @@ export class SessionHistory {
     if (group !== undefined && filter !== undefined)
       return this.arrival?.isRepeated(deliveryId({ publication, target: { group, filter } })) === true
     const { watermarks, gaps } = this.#watermarksFor(id)
-    const isMissing = this.#refused?.has(idKey(id)) === true || this.#isMissing(id, publication.topic, gaps)
+    const isMissing = this.#isMissing(id, publication.topic, gaps)
     if (!isMissing && !isPossiblyMissed && watermarks?.covers(id) === true) return true
     if (this.arrival?.isRepeated(id) === true) {
       // Store the id, so that a retransmission is recognized after a restart, when neither tail nor queue has the message.

@@ -9,7 +9,7 @@ import { limits } from '../../../core/limits.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { LocalMatch } from '../../../core/ports/routing.ts'
 import type { QueuedRecord } from '../../../core/ports/storage/session-journal.ts'
-import { isWillId, queuedBytes, type MessageId, type Publication } from '../../../core/publication.ts'
+import { isWillId, queuedBytes, type Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { repeatOf } from '../../../core/retained/queued-stamp.ts'
 import type { HeldMessage } from './held-messages.ts'
@@ -149,10 +149,6 @@ export abstract class SessionDelivery extends SessionSending {
     if (match.group === undefined && this.existingHistory?.mayHaveMissed(publication, match) === true)
       this.deliver(publication, match, from)
     else this.#skipDuplicate(publication, match)
-  }
-
-  noteRefused(id: MessageId): void {
-    this.existingHistory?.noteRefused(id)
   }
 
   #skipDuplicate(publication: Publication, match: LocalMatch): void {

@@ -22,6 +22,7 @@ import {
   topicAckOf,
   isGroupName,
   isQueueFilter,
+  isRefusableTopic,
   isResizeMarkerTopic,
   queueNameOf,
   queuePrefix,
@@ -90,7 +91,7 @@ export class QueueSession extends Session {
   exceedsShare: ((publication: Publication) => boolean) | undefined
   /** Set once this partition is orphaned and the members route their messages to the queue's current partitions. */
   isMember: ((incarnation: Incarnation) => boolean) | undefined
-  /** Ids that may arrive twice: those of restored messages, of transferred ones such as dead letters, and of all after a resize. */
+  /** Ids that may arrive twice: those of restored messages, of refusable ones from a tail, of transferred ones, and of all after a resize. */
   #recentIds = new RecentIds()
   /** Messages that the sweep has removed since the last `send`. */
   #sweptCount = 0
@@ -263,6 +264,8 @@ export class QueueSession extends Session {
     const isLast = successor === undefined && this.queue.firstStoredFrom(record.position) === Infinity
     super.insert(this.times.place(record, successor?.publication, isLast))
     this.insertedAt = this.services.journal.appended
+    const { id, topic } = record.publication
+    if (id !== undefined && isRefusableTopic(topic)) this.#recentIds.add(id)
   }
 
   override restore(stored: StoredSession, sent?: ReadonlySet<number>): void {
@@ -425,7 +428,9 @@ export class QueueSession extends Session {
       (isQueueFilter(publication.topic) ? !isTransferred(publication) : this.wants?.(publication) === false)
     )
       return
-    this.#store(targeted?.original ?? publication, targeted, match, from, isPossiblyMissed)
+    // A previous owner's watermarks also cover the messages that it has refused, so only `#recentIds` can prove such a duplicate.
+    const mayBeMissed = isPossiblyMissed === true || isRefusableTopic(publication.topic)
+    this.#store(targeted?.original ?? publication, targeted, match, from, mayBeMissed)
   }
 
   /** Enqueues a message without routing it. Returns false, dropping nothing, if it does not fit. */
