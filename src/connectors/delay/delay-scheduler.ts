@@ -32,6 +32,9 @@ const EXPIRY_MARGIN_MS = 10
 /** Due messages that are examined in one turn, including those that are set aside for a slow subscriber. */
 const DUE_PER_TURN_MAX = 5000
 const DISCARDS_PER_COMMIT_MAX = 2048
+/** How far the messages in memory may exceed the connector's limits. Further ones that could not be refused wait on disk. */
+const EXCESS_MESSAGES_MAX = 100_000
+const EXCESS_BYTES_MAX = 128 * 1024 * 1024
 
 export interface DelayPorts extends ClockAndLogger {
   readonly nodeId: NodeId
@@ -88,7 +91,7 @@ export class DelayScheduler {
     this.#droppedCount = dispatcher.session.droppedCount
     this.#dropLog = new ThrottledLog(clock, connector =>
       logger.warn(
-        'delayed messages were dropped, because the connector is full and their publishers could not be refused; raise messagesMax or maxBytes, or cancel messages',
+        'delayed messages were dropped, because the connector is full and they have QoS 0; raise messagesMax or maxBytes, or cancel messages',
         { event: 'delay.dropped', connector, total: this.#droppedCount },
       ),
     )
@@ -97,7 +100,7 @@ export class DelayScheduler {
       nodeId,
       credit: Infinity,
       isConnector: true,
-      canAccept: () => true,
+      canAccept: () => !this.#isMemoryFull,
       deliver: delivery => {
         if (isEnvelopeTopic(delivery.publication.topic)) this.#add(delivery)
         // Anything else is a dead letter of a queue that names this connector, so a client may have written its header.
@@ -106,7 +109,7 @@ export class DelayScheduler {
       },
     }
     this.#sweepTimer = clock.repeat(SWEEP_INTERVAL_MS, () => this.#sweep())
-    dispatcher.session.exceedsShare = envelope => this.#exceedsShare(envelope)
+    dispatcher.session.isFullFor = envelope => this.#isFullFor(envelope)
     dispatcher.attach(this.#consumer)
   }
 
@@ -115,7 +118,7 @@ export class DelayScheduler {
     this.#isStopped = true
     this.#sweepTimer.cancel()
     this.#wakeTimer?.cancel()
-    this.dispatcher.session.exceedsShare = undefined
+    this.dispatcher.session.isFullFor = undefined
   }
 
   status(): SenderStatus {
@@ -138,8 +141,8 @@ export class DelayScheduler {
   /** Discards the waiting messages whose topic matches. See `ConnectorControl.cancel`. */
   async cancel(filter: string): Promise<number | undefined> {
     const { storedCount, holdFrom } = this.dispatcher.session.queue
-    if (storedCount > 0 || holdFrom < Infinity || this.#isLoading || !this.#ports.mayPublish())
-      return undefined
+    const isIncomplete = storedCount > 0 || holdFrom < Infinity || this.#isLoading || this.#isMemoryFull
+    if (isIncomplete || !this.#ports.mayPublish()) return undefined
     const levels = filter.split('/')
     return this.#discard(({ delivery }) =>
       levelsMatch(levels, headerOf(delivery.publication).topic.split('/')),
@@ -156,17 +159,27 @@ export class DelayScheduler {
     this.#scheduleWake()
   }
 
-  #exceedsShare(envelope: Publication): boolean {
-    if (this.#tenants.isEmpty || !isEnvelopeTopic(envelope.topic)) return false
-    const { tenant } = headerOf(envelope)
+  #isFullFor(envelope: Publication): boolean {
+    const mayHaveUsage = !this.#tenants.isEmpty && isEnvelopeTopic(envelope.topic)
+    const tenant = mayHaveUsage ? headerOf(envelope).tenant : undefined
     const usage = tenant && this.#tenants.of(tenant)
-    if (usage === undefined) return false
-    const { size, byteCount } = this.dispatcher.session.queue
+    const { queue } = this.dispatcher.session
+    const excess = this.#tenants.excessOfOthers(usage, this.definition)
+    const size = queue.size - excess.messages
+    const byteCount = queue.byteCount - excess.bytes
     const { messagesMax, maxBytes } = this.definition
+    if (size >= messagesMax || byteCount + queuedBytes(envelope) > maxBytes) return true
+    if (usage === undefined) return false
     return (
       exceedsShare(usage.messages + 1, size + 1, messagesMax) ||
       exceedsShare(usage.bytes, byteCount, maxBytes)
     )
+  }
+
+  get #isMemoryFull(): boolean {
+    const { inflightCount, inflightBytes } = this.dispatcher.session.queue
+    const { messagesMax, maxBytes } = this.definition
+    return inflightCount >= messagesMax + EXCESS_MESSAGES_MAX || inflightBytes >= maxBytes + EXCESS_BYTES_MAX
   }
 
   #scheduleWake(): void {
@@ -185,6 +198,8 @@ export class DelayScheduler {
   get #isLoading(): boolean {
     const { queue, tails } = this.dispatcher.session
     if (awaitedBacklogPosition(tails) !== undefined) return true
+    // The rest can be loaded only after some messages have been published.
+    if (this.#isMemoryFull) return false
     const next = Math.min(queue.firstStored, queue.peek()?.position ?? Infinity)
     return next < Math.min(this.#initialBacklogEnd, queue.holdFrom)
   }

@@ -1,5 +1,6 @@
 /** Counts the delayed messages of each tenant, for its share of the limits and for its deletion. */
-import type { TenantRegistry } from '../../../core/ports/tenants.ts'
+import { TENANT_SHARE, type TenantRegistry } from '../../../core/ports/tenants.ts'
+import type { DelayDefinition } from '../../../core/queues/delay-queue.ts'
 import type { EnvelopeHeader } from '../../mqtt/delayed/envelope.ts'
 
 type Tenant = NonNullable<EnvelopeHeader['tenant']>
@@ -30,6 +31,17 @@ export class TenantUsage {
   remove(usage: Usage, bytes: number): void {
     if (--usage.messages === 0) this.#byTenant.delete(keyOf(usage))
     usage.bytes -= bytes
+  }
+
+  /** Returns what the tenants other than `own` hold beyond their largest share, through messages that could not be refused. */
+  excessOfOthers(own: Usage | undefined, { messagesMax, maxBytes }: DelayDefinition): Pick<Usage, 'messages' | 'bytes'> {
+    const excess = { messages: 0, bytes: 0 }
+    for (const usage of this.#byTenant.values()) {
+      if (usage === own) continue
+      excess.messages += Math.max(0, usage.messages - Math.ceil(TENANT_SHARE * messagesMax))
+      excess.bytes += Math.max(0, usage.bytes - Math.ceil(TENANT_SHARE * maxBytes))
+    }
+    return excess
   }
 
   values(): Iterable<Usage> {

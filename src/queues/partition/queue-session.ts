@@ -87,8 +87,8 @@ export class QueueSession extends Session {
   onChanged: () => void = () => this.send()
   /** Set while a connector runs here. A routed message for which it returns false is not enqueued, unless a queue transferred it. */
   wants: ((publication: Publication) => boolean) | undefined
-  /** Set while a delay connector runs here. True if the message's tenant has used its share of the limits. */
-  exceedsShare: ((publication: Publication) => boolean) | undefined
+  /** Set while a delay connector runs here. True if the message exceeds the limits, or its tenant's share of them. */
+  isFullFor: ((publication: Publication) => boolean) | undefined
   /** Set once this partition is orphaned and the members route their messages to the queue's current partitions. */
   isMember: ((incarnation: Incarnation) => boolean) | undefined
   /** Ids that may arrive twice: those of restored messages, of refusable ones from a tail, of transferred ones, and of all after a resize. */
@@ -163,12 +163,13 @@ export class QueueSession extends Session {
   }
 
   override get shareBytes(): number {
-    return this.#isTrimmed ? Infinity : this.bytesMax
+    return this.#isTrimmed || !this.sharesDisk ? Infinity : this.bytesMax
   }
 
   /** True if the queue drops its oldest messages at its limit, instead of refusing its publishers. */
   get #isTrimmed(): boolean {
-    const usage = this.#declaration()?.usage
+    const { usage, connector } = this.#declaration() ?? {}
+    if (isDelay(connector)) return false
     return !this.sharesDisk || usage === 'streamed' || usage === 'dead-letters'
   }
 
@@ -255,10 +256,6 @@ export class QueueSession extends Session {
     if (cause === 'droppedQueueFull') this.droppedCount++
   }
 
-  override addTail(record: QueuedRecord, gap?: number, wasQueued?: boolean): void {
-    super.addTail(record, gap, wasQueued === true || isDelay(this.#declaration()?.connector))
-  }
-
   protected override insert(record: QueuedRecord): void {
     const [successor] = this.queue.waitingFrom(record.position, 1)
     const isLast = successor === undefined && this.queue.firstStoredFrom(record.position) === Infinity
@@ -294,16 +291,16 @@ export class QueueSession extends Session {
     if (isGroupName(name) && !publication.topic.startsWith(queuePrefix(name))) return true
     if (this.services.room.isFull) return false
     if (this.sharesDisk) return !this.refusesPublishers
-    return super.hasRoomFor(publication) && !this.#isDelayFull(publication)
+    return isDelay(this.#declaration()?.connector) ? !this.#isDelayFull(publication) : super.hasRoomFor(publication)
   }
 
-  /** A full delay connector drops the new message, because the oldest ones are no less valuable. */
+  /** A full delay connector still stores a QoS 1 or 2 message that it cannot refuse, because that may have been acknowledged. */
   #isDelayFull(publication: Publication): boolean {
     const connector = this.#declaration()?.connector
     if (!isDelay(connector)) return false
+    if (this.isFullFor !== undefined) return this.isFullFor(publication)
     const { size, byteCount } = this.queue
-    if (size >= connector.messagesMax || byteCount + queuedBytes(publication) > this.bytesMax) return true
-    return this.exceedsShare?.(publication) === true
+    return size >= connector.messagesMax || byteCount + queuedBytes(publication) > this.bytesMax
   }
 
   get isBeingConsumed(): boolean {
@@ -451,7 +448,7 @@ export class QueueSession extends Session {
     const { room } = this.services
     const { id } = publication
     const isAtShare = this.queue.byteCount >= this.shareBytes
-    if (((room.isFull || isAtShare) && publication.qos === 0) || this.#isDelayFull(publication)) {
+    if (publication.qos === 0 && (room.isFull || isAtShare || this.#isDelayFull(publication))) {
       this.countDrop('droppedQueueFull')
       return
     }

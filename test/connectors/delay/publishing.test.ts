@@ -156,6 +156,25 @@ describe('A message to $delayed/N/TOPIC', function () {
       assert.deepEqual(subscriber.topics, ['a', 'b', 'c'])
     })
 
+  it('is stored beyond the limits if it is a will, or was acknowledged while the owner was down', async () => {
+    const { node, publisher, subscriber } = await start({ messagesMax: 1, maxBytes: 1024 })
+    const { owner } = delay
+    const payload = 'x'.repeat(600)
+    publisher.publish('$delayed/40/first', payload)
+    const device = await delay.connect(node, { will: { topic: '$delayed/5/will', payload, qos: 1 } })
+    device.drop()
+    await delay.pass(1)
+    owner.shouldRestart = false
+    owner.crash('killed')
+    await delay.pass(15)
+    publisher.publish('$delayed/15/spooled', payload)
+    await delay.pass(1)
+    assert.deepEqual(publisher.codes, [0, 0])
+    owner.boot()
+    await delay.pass(25)
+    assert.deepEqual([subscriber.topics, delay.status.queue.dropped], [['will', 'spooled', 'first'], 0])
+  })
+
   it('can be cancelled by a filter, and is discarded if its publisher is banned', async () => {
     const { node, publisher, subscriber } = await start()
     for (const topic of ['a/1', 'b', 'a/2']) publisher.publish(`$delayed/5/${topic}`)
@@ -315,6 +334,17 @@ describe('A message to $delayed/N/TOPIC', function () {
       }
       await delay.pass(3)
       assert.deepEqual([client.codes.slice(1), client.topics], [[0, 0x97, 0x97], ['copy']])
+    })
+
+    it("leaves room for other tenants although a tenant's wills exceed the limit", async () => {
+      const node = await startWithUsers({ messagesMax: 10 })
+      await createTenant('beta')
+      const will = { topic: '$delayed/60/will', payload: 'x', qos: 1 } as const
+      for (let count = 0; count < 12; count++) (await delay.connect(node, { ...ACME, will })).drop()
+      const [acme, beta] = [await delay.connect(node, ACME), await delay.connect(node, BETA)]
+      for (const client of [acme, beta]) client.publish('$delayed/60/a')
+      await delay.pass(0.1)
+      assert.deepEqual([acme.codes, beta.codes, delay.status.queue.messages], [[0x97], [0], 13])
     })
 
     it("stays in its tenant, which cannot take all the room, and does not reach a deleted tenant's successor", async () => {
