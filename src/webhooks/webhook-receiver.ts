@@ -1,6 +1,7 @@
 import { Backoff } from '../../core/backoff.ts'
 import { errorMessage } from '../../core/errors.ts'
 import type { BasePorts } from '../../core/ports/base-ports.ts'
+import type { WebhookMember } from '../../core/ports/webhooks.ts'
 import { retryAfterOf } from '../http/retry-after.ts'
 import { signatureHeaders, signingKey } from './signature.ts'
 import { jsonOf, type Batch } from './stored-events.ts'
@@ -16,6 +17,12 @@ interface ReceiverOptions {
 
 /** `failed`: the same request should be sent again. A number is the HTTP status with which the receiver has rejected it. */
 export type Outcome = 'accepted' | 'failed' | number
+
+/** The destination of a backlog. `WebhookReceiver` documents the members. */
+export interface Receiver extends Pick<WebhookReceiver, 'failures' | 'isFailing' | 'delayMs' | 'close'> {
+  readonly caller?: Caller
+  post(batch: Batch, member: WebhookMember): Promise<Outcome>
+}
 
 const RETRY_FIRST_MS = 1000
 const RETRY_MAX_MS = 60_000

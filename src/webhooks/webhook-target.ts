@@ -15,11 +15,13 @@ import type { BacklogTransfer, Offer } from './backlog-transfer.ts'
 import { BatchSize } from './batch-size.ts'
 import { isLossReport, type Batch, type StoredEvent } from './stored-events.ts'
 import { WebhookBacklog, type BacklogPorts } from './webhook-backlog.ts'
-import type { WebhookReceiver } from './webhook-receiver.ts'
+import type { Receiver } from './webhook-receiver.ts'
 
 export interface TargetPorts extends BasePorts, BacklogPorts {
   readonly room: LimitCapacity
   readonly transfer: Pick<BacklogTransfer, 'findTaker' | 'give'>
+  /** Commits a webhook's rejected events to its second backlog (dead-letter-receiver.ts). Resolves to false if that cannot take them. */
+  readonly setAside: (webhook: string, batch: Batch) => Promise<boolean>
 }
 
 /** An idle sender waits this long after the first event, so that later events can share its request. */
@@ -37,7 +39,7 @@ export class WebhookTarget {
   readonly name: string
   readonly backlog: WebhookBacklog
   /** Undefined if the webhook is not in this node's configuration. */
-  readonly receiver: WebhookReceiver | undefined
+  readonly receiver: Receiver | undefined
   readonly stats = { sent: 0, rejected: 0, dropped: 0 }
   readonly #ports: TargetPorts
   /** Both are undefined until `start`. */
@@ -52,7 +54,7 @@ export class WebhookTarget {
   /** False after a loss report, so that a receiver that rejects the report gets it only once per batch of events. */
   #mayReport = true
   readonly #batchSize: BatchSize
-  /** The last batch that the receiver rejected. It is not sent again while it waits for the dead-letter queue. */
+  /** The last batch that the receiver rejected. It is not sent again while it waits to be set aside. */
   #rejection: { readonly id: string; readonly status: number } | undefined
   readonly #rejectionLog: ThrottledLog
   /** The last events that a drain does not wait for. */
@@ -60,7 +62,7 @@ export class WebhookTarget {
   /** Each problem is logged once, until the backlog is empty. */
   readonly #logged = new Set<string>()
 
-  constructor(name: string, receiver: WebhookReceiver | undefined, ports: TargetPorts) {
+  constructor(name: string, receiver: Receiver | undefined, ports: TargetPorts) {
     this.name = name
     this.receiver = receiver
     this.#ports = ports
@@ -241,9 +243,9 @@ export class WebhookTarget {
     return isTaken
   }
 
-  async #post(batch: Batch, receiver: WebhookReceiver, member: WebhookMember): Promise<boolean> {
-    if (this.#rejection?.id === batch.id) return this.#deadLetter(batch, this.#rejection.status, member)
-    const outcome = receiver.delayMs > 0 ? 'failed' : await receiver.post(batch)
+  async #post(batch: Batch, receiver: Receiver, member: WebhookMember): Promise<boolean> {
+    if (this.#rejection?.id === batch.id) return this.#deadLetter(batch, this.#rejection.status)
+    const outcome = receiver.delayMs > 0 ? 'failed' : await receiver.post(batch, member)
     if (outcome === 'failed') return false
     this.#mayReport = eventCountOf(batch) > 0
     if (outcome === 'accepted') {
@@ -254,13 +256,13 @@ export class WebhookTarget {
     }
     if (batch.events.length > 1 && this.#batchSize.split(outcome)) return true
     this.#rejection = { id: batch.id, status: outcome }
-    return this.#deadLetter(batch, outcome, member)
+    return this.#deadLetter(batch, outcome)
   }
 
-  async #deadLetter(batch: Batch, status: number, member: WebhookMember): Promise<boolean> {
+  async #deadLetter(batch: Batch, status: number): Promise<boolean> {
     const events = batch.events.filter(event => !isLossReport(event))
     if (events.length > 0) {
-      if (!(await member.deadLetter(this.name, batch.id, events))) return false
+      if (!(await this.#ports.setAside(this.name, { id: batch.id, events }))) return false
       this.stats.rejected += events.length
       this.#rejectionLog.note(`answered with HTTP ${status}`)
     }

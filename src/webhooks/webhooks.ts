@@ -12,6 +12,7 @@ import type { Publication } from '../../core/publication.ts'
 import { isWebhookLetterTopic } from '../../core/queues/dead-letter-queue.ts'
 import { levelsMatch } from '../../core/topic.ts'
 import { BacklogTransfer, type Offer } from './backlog-transfer.ts'
+import { DeadLetterReceiver, rejectedBacklogOf, webhookOfRejected } from './dead-letter-receiver.ts'
 import { clientEventView, type EventFields } from './event-views.ts'
 import { readLossFile } from './loss-file.ts'
 import { EventEncoder, type Batch, type StoredEvent } from './stored-events.ts'
@@ -71,7 +72,7 @@ export class Webhooks implements NodeEvents, WebhookBacklogs {
     const transfer = new BacklogTransfer(requests, (name, batch) => this.#adopt(name, batch))
     this.otherRequests = transfer.otherRequests
     this.#caFile = caFile
-    this.#ports = { ...ports, transfer, encoder: new EventEncoder(nodeId, clock) }
+    this.#ports = { ...ports, transfer, encoder: new EventEncoder(nodeId, clock), setAside: (name, batch) => this.#setAside(name, batch) }
     this.#subscriptions = webhooks.map(({ name, url, secret, events, topics }) => {
       const target = this.#addTarget(
         name,
@@ -88,7 +89,7 @@ export class Webhooks implements NodeEvents, WebhookBacklogs {
   async reload(): Promise<() => void> {
     const ca = await readCaFile(this.#caFile)
     return () => {
-      for (const { receiver } of this.#targets.values()) receiver?.caller.trust(ca)
+      for (const { receiver } of this.#targets.values()) receiver?.caller?.trust(ca)
     }
   }
 
@@ -163,16 +164,28 @@ export class Webhooks implements NodeEvents, WebhookBacklogs {
   async #adopt(name: string, batch: Batch): Promise<Offer> {
     const member = this.#member
     if (member === undefined || member.isMigrating()) return 'none'
+    if (batch.events.length === 0 && !this.#targets.has(name)) return 'store'
+    return this.#startedTarget(name, member).adopt(batch, member)
+  }
+
+  async #setAside(webhook: string, batch: Batch): Promise<boolean> {
+    const member = this.#member
+    if (member === undefined) return false
+    return (await this.#startedTarget(rejectedBacklogOf(webhook), member).adopt(batch, member)) !== 'none'
+  }
+
+  #startedTarget(name: string, member: WebhookMember): WebhookTarget {
     let target = this.#targets.get(name)
     if (target === undefined) {
-      if (batch.events.length === 0) return 'store'
       target = this.#addTarget(name)
       target.start(member)
     }
-    return target.adopt(batch, member)
+    return target
   }
 
-  #addTarget(name: string, receiver?: WebhookReceiver): WebhookTarget {
+  #addTarget(name: string, configured?: WebhookReceiver): WebhookTarget {
+    const webhook = webhookOfRejected(name)
+    const receiver = webhook === undefined ? configured : new DeadLetterReceiver(webhook)
     const target = new WebhookTarget(name, receiver, this.#ports)
     this.#targets.set(name, target)
     return target

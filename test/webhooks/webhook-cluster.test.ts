@@ -93,6 +93,21 @@ describe('webhook backlogs in a cluster', function () {
     assert.partialDeepStrictEqual(receiver.accepted[1], { nodeId: 'node-0', payload: 'device-1' })
   })
 
+  it('keeps a rejected event that waits for its dead-letter queue through a failover', async () => {
+    receiver.status = 422
+    await start(2)
+    const node = world.node('node-0')
+    node.broker!.features.queues.deadLetters.store = () => Promise.resolve(false)
+    await publish(['orders/bad'])
+    await world.clock.advance(1000)
+    node.shouldRestart = false
+    node.crash('killed')
+    await world.clock.advance(40_000)
+    const statuses = world.nodes.flatMap(({ broker }) => broker?.features.queues.here() ?? [])
+    assert.partialDeepStrictEqual(statuses, [{ name: 'webhook.crm.dead-letters', messages: 1 }])
+    assert.equal(receiver.requests.length, 1)
+  })
+
   it('keeps the events on their node through a planned restart', async () => {
     await start(2)
     await publish(TOPICS)

@@ -279,10 +279,25 @@ describe('a webhook', () => {
     deadLetters = undefined
     publish(['bad'])
     await clock.advance(10_000)
-    assert.equal(metric('events_waiting'), 1)
+    assert.deepEqual(webhooks.awaited, ['crm:rejected'])
     deadLetters = []
     await clock.advance(2000)
-    assert.deepEqual([deadLetters, metric('events_waiting'), receiver.requests.length], [['bad'], 0, 1])
+    assert.deepEqual([deadLetters, webhooks.awaited, receiver.requests.length], [['bad'], [], 1])
+  })
+
+  it('delivers later events while a dead letter cannot be stored, and keeps that one through a restart', async () => {
+    receiver.status = events => (events.some(({ topic }) => topic === 'bad') ? 400 : 200)
+    deadLetters = undefined
+    publish(['a', 'bad', 'b'])
+    await clock.advance(2000)
+    assert.deepEqual([receiver.summary, webhooks.awaited.length], [['a', 'b'], 1])
+    const requestCount = receiver.requests.length
+    await stop()
+    await start()
+    await clock.advance(2000)
+    deadLetters = []
+    await clock.advance(2000)
+    assert.deepEqual([deadLetters, receiver.requests.length, webhooks.awaited], [['bad'], requestCount, []])
   })
 
   it('splits batches rejected with 413, keeps the order, and keeps using the smaller batch size', async () => {
