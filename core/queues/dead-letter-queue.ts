@@ -1,6 +1,6 @@
 /**
- * The default dead-letter queue of a queue, connector or webhook that names none, and of failed MQTT 3 messages. It is an ordinary queue, which
- * the first rejected message creates, except that it never refuses a message: at its limit it drops the oldest.
+ * The default dead-letter queue of a queue, connector or webhook that names none, and of failed MQTT 3 messages. It is an ordinary queue,
+ * which the first rejected message creates, except that it never refuses a message: at its limit it drops the oldest.
  */
 import { TopicHasher } from '../interest-hash.ts'
 import type { QueueDeclaration, QueueStatus } from '../ports/queues.ts'

@@ -72,7 +72,12 @@ export class Webhooks implements NodeEvents, WebhookBacklogs {
     const transfer = new BacklogTransfer(requests, (name, batch) => this.#adopt(name, batch))
     this.otherRequests = transfer.otherRequests
     this.#caFile = caFile
-    this.#ports = { ...ports, transfer, encoder: new EventEncoder(nodeId, clock), setAside: (name, batch) => this.#setAside(name, batch) }
+    this.#ports = {
+      ...ports,
+      transfer,
+      encoder: new EventEncoder(nodeId, clock),
+      setAside: (name, batch) => this.#setAside(name, batch),
+    }
     this.#subscriptions = webhooks.map(({ name, url, secret, events, topics }) => {
       const target = this.#addTarget(
         name,

@@ -118,7 +118,9 @@ describe('An MQTT 3 message that fails at every attempt', function () {
 
   it('is not kept if it lacks the delay connector, and its publisher may not write to the target topic', async () => {
     await start({ users: { acls: [] } })
-    const acl = ['$delayed/#', 'open'].map(topic => ({ permission: 'allow', action: 'publish', topic }) as const)
+    const acl = ['$delayed/#', 'open'].map(
+      topic => ({ permission: 'allow', action: 'publish', topic }) as const,
+    )
     await edit(({ users }) => users.put('u', { passwordHash: PASSWORD_HASH, acl }, {}))
     for (const topic of ['secret', 'open']) await attemptsFor(`$delayed/1/${topic}`, {}, { username: 'u' })
     assert.deepEqual(

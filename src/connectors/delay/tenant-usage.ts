@@ -34,7 +34,10 @@ export class TenantUsage {
   }
 
   /** Returns what the tenants other than `own` hold beyond their largest share, through messages that could not be refused. */
-  excessOfOthers(own: Usage | undefined, { messagesMax, maxBytes }: DelayDefinition): Pick<Usage, 'messages' | 'bytes'> {
+  excessOfOthers(
+    own: Usage | undefined,
+    { messagesMax, maxBytes }: DelayDefinition,
+  ): Pick<Usage, 'messages' | 'bytes'> {
     const excess = { messages: 0, bytes: 0 }
     for (const usage of this.#byTenant.values()) {
       if (usage === own) continue

@@ -3,7 +3,7 @@
  * an acknowledgement, so that the client repeats the message:
  *
  * - At a limit, which is `0x97 Quota exceeded` in MQTT 5, it does so for as long as the limit lasts.
- * - After a failure, it does so until `FailedPublishes` gives the message up. The message is acknowledged once it is stored as a dead letter.
+ * - After a failure, it does so until `FailedPublishes` gives the message up. It acknowledges once the dead letter is stored.
  * - A denial is final, and is acknowledged.
  */
 import type { Publication } from '../../../core/publication.ts'

@@ -45,7 +45,9 @@ export async function redrive(
     const webhook = webhookOfSource(source)
     if (webhook !== undefined) return ports.webhooks?.redrive(webhook, message.publication.payload) ?? false
     if (!available.has(source)) return false
-    return ports.publish(redriveOf(message, { name, id: message.queueId }, source), { source: sources.transfer })
+    return ports.publish(redriveOf(message, { name, id: message.queueId }, source), {
+      source: sources.transfer,
+    })
   }
   const { consumer, finish } = mover('redrive', count, ports, async message => {
     const isStored = await send(message).catch(() => false)

@@ -91,7 +91,7 @@ export class QueueSession extends Session {
   isFullFor: ((publication: Publication) => boolean) | undefined
   /** Set once this partition is orphaned and the members route their messages to the queue's current partitions. */
   isMember: ((incarnation: Incarnation) => boolean) | undefined
-  /** Ids that may arrive twice: those of restored messages, of refusable ones from a tail, of transferred ones, and of all after a resize. */
+  /** Ids that may arrive twice: of restored messages, refusable ones from a tail, transferred ones, and all after a resize. */
   #recentIds = new RecentIds()
   /** Messages that the sweep has removed since the last `send`. */
   #sweptCount = 0
@@ -291,7 +291,9 @@ export class QueueSession extends Session {
     if (isGroupName(name) && !publication.topic.startsWith(queuePrefix(name))) return true
     if (this.services.room.isFull) return false
     if (this.sharesDisk) return !this.refusesPublishers
-    return isDelay(this.#declaration()?.connector) ? !this.#isDelayFull(publication) : super.hasRoomFor(publication)
+    return isDelay(this.#declaration()?.connector)
+      ? !this.#isDelayFull(publication)
+      : super.hasRoomFor(publication)
   }
 
   /** A full delay connector still stores a QoS 1 or 2 message that it cannot refuse, because that may have been acknowledged. */

@@ -32,7 +32,12 @@ export function refusedLetterOf(
   ])
   const topic = isStorable(queuePrefix(queue) + message.topic) ? message.topic : SOURCE
   const publication = { ...message, topic, properties, id: undefined }
-  return deadLetterOf({ position: positionOf(nonce), publication }, { name: SOURCE, id: SOURCE }, queue, 'failed')
+  return deadLetterOf(
+    { position: positionOf(nonce), publication },
+    { name: SOURCE, id: SOURCE },
+    queue,
+    'failed',
+  )
 }
 
 /** Returns the message of such a dead letter, as it enters the hook and the rules again. Without RETAIN, it replaces no newer value. */
