@@ -43,6 +43,7 @@ import { watchQueues } from './queue-watch.ts'
 import { CONTESTED_FILTER } from './contested-workload.ts'
 import { retainedSettings, RetainedWorkload } from './retained-workload.ts'
 import { waitForQuiescence } from './quiescence.ts'
+import { assertSessionInvariants } from './session-assertions.ts'
 import { SMALL_FLOORS } from './small-disks.ts'
 import { STATUS_FILTER, StatusWorkload } from './status-workload.ts'
 import { NAMESPACES, userQueues, UserWorkload } from './user-workload.ts'
@@ -157,6 +158,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
   const { clock, trace } = world
   const history = new History()
   const ownerships = watchOwnerships(world)
+  assertSessionInvariants(world)
   const workload = new Workload(world, history, options.isRoaming)
   if (options.hasDevices === true) workload.addDevices()
   const work = world.queues.length > 0 ? watchQueues(world) : undefined
