@@ -30,8 +30,7 @@ export class EventTally {
   readonly #returned = new Set<number>()
 
   noteDisconnect(device: number, nowMs: number): void {
-    const outage = this.#outages.get(device) ?? { disconnects: 0, sinceMs: undefined, totalMs: 0 }
-    this.#outages.set(device, outage)
+    const outage = this.#outages.getOrInsert(device, { disconnects: 0, sinceMs: undefined, totalMs: 0 })
     outage.sinceMs ??= nowMs
     this.counts.disconnects++
     if (++outage.disconnects === 2) this.counts.disconnectedTwice++

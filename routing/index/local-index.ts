@@ -5,7 +5,6 @@
  * sole subscriber has been packed (see `pack`). Shared subscriptions are indexed separately. Invariants: no cached result is stale; `match`
  * lists each subscriber once, however many of its subscriptions match, and omits subscribers whose ACL denies the topic.
  */
-import { chain } from '../../core/collections/chain.ts'
 import { mergeSubscriptions } from '../../core/merged-match.ts'
 import type {
   InterestListener,
@@ -73,7 +72,7 @@ export class TrieLocalIndex implements LocalIndex {
     const listed = this.#ordinary.filters()
     const announced =
       this.#partsAlone.size === 0 ? listed : listed.filter(filter => !this.#partsAlone.has(filter))
-    return chain(announced, this.#packed.filters())
+    return Iterator.concat(announced, this.#packed.filters())
   }
 
   *groups(): Iterable<LocalGroup> {
@@ -108,9 +107,10 @@ export class TrieLocalIndex implements LocalIndex {
     const isNew = this.#addOrdinary(subscription)
     const { filter, subscriber } = subscription
     if (subscriber.partitionRoute !== undefined) {
-      const filters = this.#parts.get(subscriber.partitionRoute) ?? new Map<string, Set<LocalDelivery>>()
-      filters.set(filter, (filters.get(filter) ?? new Set()).add(subscriber))
-      this.#parts.set(subscriber.partitionRoute, filters)
+      this.#parts
+        .getOrInsert(subscriber.partitionRoute, new Map())
+        .getOrInsert(filter, new Set())
+        .add(subscriber)
       if (isNew) this.#partsAlone.add(filter)
       return false
     }

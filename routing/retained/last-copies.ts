@@ -96,11 +96,7 @@ export class LastCopies {
       const isStored = isCurrent && !isAbsent(entry) && !isTombstone(entry)
       const holders = isStored ? this.#context.stayingHoldersOf(topic) : []
       if (holders.length === 0) this.#unconfirmed.delete(topic)
-      for (const nodeId of holders) {
-        const versions = offers.get(nodeId) ?? []
-        offers.set(nodeId, versions)
-        versions.push(version)
-      }
+      for (const nodeId of holders) offers.getOrInsert(nodeId, []).push(version)
     }
     for (const [nodeId, versions] of offers) this.#context.offer(nodeId, versions)
   }

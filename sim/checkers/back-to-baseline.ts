@@ -9,7 +9,7 @@ export const backToBaseline: Checker = ({ nodes, unsettled, endMs }) => {
   for (const { nodeId, pendingForwards, unmatchedPayloads, sessions } of nodes) {
     if (pendingForwards > 0) found(`${nodeId} still has ${pendingForwards} pending forwards`)
     if (unmatchedPayloads > 0) found(`${nodeId} has ${unmatchedPayloads} leaked or missing shared payloads`)
-    for (const clientId of sessions) places.set(clientId, [...(places.get(clientId) ?? []), nodeId])
+    for (const clientId of sessions) places.getOrInsert(clientId, []).push(nodeId)
   }
   for (const [clientId, at] of places) {
     if (at.length > 1) found(`the session of ${clientId} is on ${at.join(' and ')}`)

@@ -10,8 +10,7 @@ export const noPhantoms: Checker = ({ history }) => {
   const filters = new Map<string, Set<string>>()
   // Include every SUBSCRIBE that was sent, because it can take effect even if its SUBACK is lost.
   for (const { clientId, filter } of [...history.subscriptions, ...history.attempts]) {
-    const known = filters.get(clientId) ?? new Set()
-    filters.set(clientId, known.add(filter))
+    filters.getOrInsert(clientId, new Set()).add(filter)
   }
   const violations: Violation[] = []
   for (const { clientId, payload, topic, atMs, isRetained } of history.deliveries) {

@@ -263,9 +263,7 @@ export abstract class Environment {
 
   /** Returns the free space of the node's machine, which outlasts its processes. */
   capacityOf(nodeId: NodeId): SimCapacity {
-    const capacity = this.#capacities.get(nodeId) ?? new SimCapacity()
-    this.#capacities.set(nodeId, capacity)
-    return capacity
+    return this.#capacities.getOrInsertComputed(nodeId, () => new SimCapacity())
   }
 
   /** Returns the offset of the node's wall clock, in ms. */

@@ -26,8 +26,7 @@ export class LateTails {
   /** Takes the fields of the log event `session.tail-late` or `session.routes-unconfirmed`. */
   add({ clientId, from, revision }: LogFields): void {
     const key = JSON.stringify([clientId, from, revision])
-    const payloads = this.#payloads.get(key) ?? new Set()
-    this.#payloads.set(key, payloads)
+    const payloads = this.#payloads.getOrInsert(key, new Set())
     this.all.push({ clientId: clientId as string, atMs: this.#clock.now(), payloads })
   }
 

@@ -110,7 +110,7 @@ export class NetworkConditions {
     const known = this.#directions.get(from)?.get(to)
     if (known !== undefined) return known
     const direction = { ...HEALTHY }
-    this.#directions.set(from, (this.#directions.get(from) ?? new Map<Site, Direction>()).set(to, direction))
+    this.#directions.getOrInsert(from, new Map()).set(to, direction)
     return direction
   }
 }

@@ -57,7 +57,7 @@ export class EventListeners implements NodeEvents, NodeEventSource {
     if (!webhookEvents.includes(name))
       throw new TypeError(`there is no event ${JSON.stringify(name)}; use one of ${webhookEvents.join(', ')}`)
     if (typeof listener !== 'function') throw new TypeError('the listener must be a function')
-    this.#byName.set(name, (this.#byName.get(name) ?? new Set<AnyListener>()).add(listener))
+    this.#byName.getOrInsert(name, new Set()).add(listener)
     return this
   }
 

@@ -60,8 +60,7 @@ export class ForwardBarrier {
       for (const { nodeId, incarnation } of this.peers) {
         if (!mayBeFrom(stamp.origin, incarnation)) continue
         pending++
-        const waits = this.#waits.get(nodeId) ?? []
-        this.#waits.set(nodeId, waits)
+        const waits = this.#waits.getOrInsert(nodeId, [])
         waits.push({ round: this.#components.flushes.flushPeer(nodeId), stampMs, done })
       }
     }

@@ -118,9 +118,7 @@ export class ClientConditions {
     const costOf = ({ field, prefix }: NameTest): number =>
       prefix === '' ? Infinity : (this.#byPrefix[field].get(prefix)?.length ?? 0)
     const { field, prefix } = tests.reduce((best, test) => (costOf(test) < costOf(best) ? test : best))
-    const listed = this.#byPrefix[field].get(prefix) ?? []
-    listed.push({ id, tests })
-    this.#byPrefix[field].set(prefix, listed)
+    this.#byPrefix[field].getOrInsert(prefix, []).push({ id, tests })
     this.#prefixLengths.add(prefix.length)
   }
 

@@ -47,7 +47,7 @@ export function fromDynsec(records: ImportedRecords, text: string): void {
     const name = group['groupname']
     const roles = rolesOf(place, group)
     for (const [, { username, priority }] of entriesOf(group['clients'], `the clients in ${place}`))
-      groupsByUser.set(username, [...(groupsByUser.get(username) ?? []), { name, priority, roles }])
+      groupsByUser.getOrInsert(username, []).push({ name, priority, roles })
     if (name !== undefined && name === file['anonymousGroup']) anonymousRoles = roles
   }
 

@@ -24,9 +24,12 @@ export class PausedTopics<Message> implements HeldPublisher {
 
   hold(filters: HoldFilters): void {
     for (const filter of filters.length === 0 ? ALL_TOPICS : filters) {
-      const pause = this.#byFilter.get(filter) ?? { levels: filter?.split('/'), holdCount: 0, messages: [] }
+      const pause = this.#byFilter.getOrInsert(filter, {
+        levels: filter?.split('/'),
+        holdCount: 0,
+        messages: [],
+      })
       pause.holdCount++
-      this.#byFilter.set(filter, pause)
     }
   }
 

@@ -301,8 +301,8 @@ export class RetainedRepeats implements RepeatPort {
 
   #noteSentSinceArrival(session: Recipient, { topic, stamp }: RetainedEntry): void {
     if (session.arrival === undefined) return
-    const sent = this.#sentSinceArrival.get(session) ?? new Map<string, RetainedStamp>()
-    this.#sentSinceArrival.set(session, sent.set(topic, stamp))
+    const sent = this.#sentSinceArrival.getOrInsertComputed(session, () => new Map())
+    sent.set(topic, stamp)
     evictOldest(sent, SENT_TOPICS_MAX)
   }
 
@@ -335,7 +335,7 @@ export class RetainedRepeats implements RepeatPort {
   }
 
   #postpone(session: Recipient, topic: string): void {
-    this.#postponed.set(topic, (this.#postponed.get(topic) ?? new Set()).add(session))
+    this.#postponed.getOrInsert(topic, new Set()).add(session)
   }
 
   /** Deferred, so that one repeat follows all older writes of an event loop turn. */

@@ -73,7 +73,7 @@ export class QueueReader {
       return
     }
     if (this.#failed.has(queue)) return
-    this.#waiting.set(queue, [...(this.#waiting.get(queue) ?? []), done])
+    this.#waiting.getOrInsert(queue, []).push(done)
     this.read(owner)
   }
 

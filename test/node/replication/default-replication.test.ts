@@ -210,7 +210,7 @@ describe('A node with a replication factor of 3 and no sessions.inSyncReplicasMi
       for (let round = 0; round < 2; round++) {
         coordinator.presence.describe({ health: 'the disk is nearly full', isDiskDepleted: true })
         await until(() => inSyncHosts().length === 1, 5000)
-        coordinator.presence.describe({ health: undefined, isDiskDepleted: undefined })
+        coordinator.presence.describe({ health: undefined, isDiskDepleted: false })
         await until(() => inSyncHosts().length === 2, 10_000)
       }
     })
