@@ -29,6 +29,17 @@ describe('mergeFile', () => {
       assert.deepEqual(again, merged, 'a restart changes nothing')
     })
 
+  it('takes an unchanged file for no edit, even if the cluster does not know its version', () => {
+    const [file, stored] = [parse('a1'), parse('a2')]
+    assert.equal(mergeFile(file, versionOf(file), stored, historyOf(stored)), undefined)
+  })
+
+  it('follows the file again once the API has applied a version that was refused', () => {
+    const refused = parse('a2')
+    const history = { ...historyOf(parse('a1')), versions: [versionOf(parse('a1')), versionOf(refused)] }
+    assert.deepEqual(mergeFile(parse('a3'), versionOf(refused), refused, history)?.definitions, parse('a3'))
+  })
+
   it('has a fingerprint that later releases must reproduce', () => {
     const definition = { name: 'q', maxBytes: undefined, filters: ['b', 'a'] }
     assert.equal(versionOf([definition]), 'yWbwsQ4PGyV')

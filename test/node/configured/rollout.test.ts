@@ -114,9 +114,20 @@ class Rollout {
 }
 
 describe('the rollout of an edited configuration file', () => {
-  it('is in effect on the owner of the queue when the first node is ready', async () => {
+  it('is in effect on the owner of the queue when the first node is ready, even if the owner learns of it late', async () => {
     const rollout = await Rollout.start()
-    const other = rollout.world.nodes.findIndex(({ nodeId }) => nodeId !== rollout.partitions[0]?.nodeId)
+    const { world } = rollout
+    const owner = world.node(rollout.partitions[0]!.nodeId)
+    const other = world.nodes.findIndex(node => node !== owner)
+    const delayWatches = (): void => {
+      owner.setWatching(false)
+      world.clock.schedule(2000, () => owner.setWatching(true))
+    }
+    const follow = world.onProcess
+    world.onProcess = broker => {
+      broker.addFeature({ start: delayWatches })
+      follow(broker)
+    }
     await rollout.restart(other, fileOf('v2'))
     assert.partialDeepStrictEqual(rollout.partitions, [{ revision: 1, isRouted: true }])
     assert.equal(rollout.inForce, 'v2 guarded/v2')
@@ -171,6 +182,16 @@ describe('the rollout of an edited configuration file', () => {
     await rollout.restart(0, withoutRules)
     await rollout.restart(2)
     assert.equal(rollout.inForce, 'v1')
+  })
+
+  it('refuses rules that would exceed the limit together with those from the admin API', async () => {
+    const rollout = await Rollout.start()
+    const ruleOf = (name: string) => ({ name, filters: [name], drop: true as const })
+    const added = Array.from({ length: 199 }, (_, index) => ruleOf(`api-${index}`))
+    await rollout.run(({ rules }) => rules!.apply([...rules!.list.rules, ...added]))
+    await rollout.restart(0, { ...fileOf('v1'), rules: [ruleOf('first'), ruleOf('second')] })
+    assert.equal(rollout.features.rules!.list.rules.length, 200)
+    assert.match(rollout.warningsOf(0), /invalid together with the rules from the admin API/)
   })
 
   it('resizes a queue with its messages, and goes on following the file', async () => {
