@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import type { QueueOptions } from '../../../core/ports/queues.ts'
+import { STORE } from '../../../sim/world/network-conditions.ts'
 import { configSchema, type NodeConfigInput } from '../../../src/config/schema.ts'
 import type { BrokerNode } from '../../../src/node/broker-node.ts'
 import { ConfigFollower } from '../../../src/node/wiring/configured/config-follower.ts'
@@ -132,6 +133,14 @@ describe('the rollout of an edited configuration file', () => {
     assert.partialDeepStrictEqual(rollout.partitions, [{ revision: 1, isRouted: true }])
     assert.equal(rollout.inForce, 'v2 guarded/v2')
     assert.equal(rollout.warningsOf(other), '')
+  })
+
+  it('is in effect when a node that configures only rules begins to serve', async () => {
+    const rollout = await Rollout.start()
+    rollout.world.conditions.slow(rollout.world.nodes[0]!.nodeId, STORE, 200)
+    rollout.records[0] = undefined
+    await rollout.restart(0, { ...fileOf('v2'), queues: {} })
+    assert.equal(rollout.inForce, 'v1 guarded/v2')
   })
 
   it('is not undone by a node with an older file, even if its disk is empty or its file has changed too', async () => {
