@@ -126,7 +126,7 @@ describe('the rollout of an edited configuration file', () => {
     }
     const follow = world.onProcess
     world.onProcess = broker => {
-      broker.addFeature({ start: delayWatches })
+      broker.addFeature({ start: delayWatches, stop: () => undefined })
       follow(broker)
     }
     await rollout.restart(other, fileOf('v2'))
