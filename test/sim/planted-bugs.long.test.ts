@@ -162,7 +162,8 @@ const backlogCases: readonly (readonly [checker: string, bug: PlantedBug, compla
   [
     'disk-share',
     'a session at its share drops its oldest messages',
-    /never reached abandoned, which held 0 /,
+    // It keeps only what was in flight when its client left.
+    /never reached abandoned, which held \d{1,4} /,
   ],
   ['work-is-done', 'a queue drops messages at its share', /was never completed in bulk/],
   ['disk-share', 'a queue drops messages at its share', /^connector export: .* never arrived/],
