@@ -115,6 +115,8 @@ const scenes = {
     })
     const client = await scene.connect('x', 'node-0')
     client.disableReconnect()
+    // An immediate fault could leave the session unannounced, which allows Session Present 0.
+    await scene.pass(2)
     await scene.during(async () => {
       scene.kill('node-0')
       await scene.pass(20)
