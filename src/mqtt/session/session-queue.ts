@@ -234,8 +234,8 @@ export abstract class SessionQueue implements Backlog {
   protected admittedBytesMax(queue: DeliveryQueue, isBacklog = false): number {
     if (!this.sharesDisk) return this.bytesMax
     // A message that is missing from a migration tail is lost, or arrives directly and is then delivered after the tail's later ones.
-    const countedBytes = this.departure === undefined ? queue.byteCount : this.#bytesSince(this.departure)
-    if (isBacklog || countedBytes < this.bytesMax) return Infinity
+    if (this.departure !== undefined) return Infinity
+    if (isBacklog || queue.byteCount < this.bytesMax) return Infinity
     return queue.byteCount
   }
 

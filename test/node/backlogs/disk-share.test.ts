@@ -126,6 +126,23 @@ describe('backlogs that share the disk', function () {
       assert.deepEqual(received('backend'), acknowledged())
     })
 
+    it('misses nothing while its previous owner cannot pass on more than its share', async () => {
+      await start()
+      const backend = await offline('backend', 'node-1')
+      world.capacityOf('node-2').usableDiskBytes = 100 * USABLE_BYTES
+      world.conditions.block('node-2', 'node-0') // the publisher's node keeps the old route
+      world.conditions.block('node-0', 'node-2')
+      backend.connect('node-2')
+      await world.clock.advance(1000)
+      world.conditions.block('node-1', 'node-2')
+      await publish(200)
+      world.conditions.unblock('node-1', 'node-2')
+      world.conditions.unblock('node-2', 'node-0')
+      world.conditions.unblock('node-0', 'node-2')
+      await world.clock.advance(20_000)
+      assert.deepEqual(received('backend'), acknowledged())
+    })
+
     it('is limited by the disk of its replica host', async () => {
       await start({ nodes: 2 }, 2)
       world.capacityOf('node-1').usableDiskBytes = 100 * USABLE_BYTES
