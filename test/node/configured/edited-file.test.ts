@@ -83,7 +83,7 @@ describe('a node whose configuration file was edited', () => {
     assert.equal(logged.length, 2)
     assert.match(
       logged[0] ?? '',
-      /^queue jobs differs .*\(maxAgeMs, partitions\).* admin API.* queues update jobs and grapevine queues resize jobs$/,
+      /^queue jobs differs .*\(maxAgeMs, partitions\).* admin API.* queues update jobs OPTIONS and grapevine queues resize jobs --partitions N$/,
     )
     assert.match(
       logged[1] ?? '',
@@ -99,7 +99,10 @@ describe('a node whose configuration file was edited', () => {
   it('refuses a limit that the stored messages exceed, with the remedy', async () => {
     await runOriginal(node => publish(node, [['x', 'm'.repeat(5000)]]))
     const { node, logged } = await startWith({ queues: { declared: [{ ...jobs, maxBytes: 1024 }] } })
-    assert.match(logged.join('\n'), /^queue jobs .*more than its new limit of 1024.*--force.* update jobs$/)
+    assert.match(
+      logged.join('\n'),
+      /^queue jobs .*more than its new limit of 1024.*--force.* update jobs OPTIONS$/,
+    )
     assert.partialDeepStrictEqual(await queueOf(node), { sharesDisk: true, status: { messages: 1 } })
   })
 

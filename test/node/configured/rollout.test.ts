@@ -148,6 +148,7 @@ describe('the rollout of an edited configuration file', () => {
     await rollout.restart(0, fileOf('v2'))
     await rollout.restart(1)
     assert.match(rollout.warningsOf(1), /^the rules differ .* newer configuration.*\nqueue jobs .* newer/)
+    assert.doesNotMatch(rollout.warningsOf(1), /run grapevine/, 'a command would undo the edit')
     rollout.records[2] = undefined
     await rollout.restart(2)
     assert.equal(rollout.inForce, 'v2 guarded/v2')

@@ -32,3 +32,10 @@ export interface ConfiguredSetting {
 
 export const CHANGED_THROUGH_API = 'it was changed through the admin API'
 export const SUPERSEDED = 'another node has a newer configuration'
+
+/** `command` applies this node's configuration. It is not suggested during a rollout, which it would undo. */
+export function causeAndRemedy(obstacle: string | undefined, command: string): string {
+  if (obstacle === SUPERSEDED) return ` because ${obstacle}; restart this node with that configuration`
+  const cause = obstacle === undefined ? '' : ` because ${obstacle}`
+  return `${cause}; correct the configuration, or run ${command}`
+}

@@ -49,7 +49,8 @@ export function remedyFor({ name, connector }: QueueOptions, keys: readonly stri
     if (connector !== undefined)
       return `grapevine connectors ${key === 'type' ? recreate : `apply ${name} --file FILE`}`
     if (key === 'ordered' || key === 'ackTopics') return `grapevine queues ${recreate}`
-    return `grapevine queues ${key === 'partitions' ? 'resize' : 'update'} ${name}`
+    if (key === 'partitions') return `grapevine queues resize ${name} --partitions N`
+    return `grapevine queues update ${name} OPTIONS`
   }
   return [...new Set(keys.map(commandFor))].join(' and ')
 }

@@ -10,6 +10,7 @@ import { updatedDeclaration } from '../../../queues/queue-update.ts'
 import { queueOptions } from '../../../schemas/queue-schema.ts'
 import {
   CHANGED_THROUGH_API,
+  causeAndRemedy,
   SUPERSEDED,
   type Attempt,
   type ConfiguredSetting,
@@ -88,10 +89,9 @@ export class QueueFollower implements ConfiguredSetting {
         kind === 'queue' ? `queues create ${this.name}` : `connectors apply ${this.name} --file FILE`
       return `${kind} ${this.name} was deleted, and is not created again because ${SUPERSEDED}; correct the configuration, or run grapevine ${command}`
     }
-    const cause = this.#obstacle === undefined ? '' : ` because ${this.#obstacle}`
     return (
       `${kind} ${this.name} differs between this node's configuration and the cluster (${keys.join(', ')}), ` +
-      `and the cluster's definition stays in use${cause}; correct the configuration, or run ${remedyFor(this.#options, keys)}`
+      `and the cluster's definition stays in use${causeAndRemedy(this.#obstacle, remedyFor(this.#options, keys))}`
     )
   }
 

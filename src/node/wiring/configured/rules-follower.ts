@@ -4,7 +4,7 @@ import type { Logger } from '../../../../core/ports/logger.ts'
 import type { RuleDefinition, RuleList } from '../../../../core/ports/rules.ts'
 import type { BrokerRules } from '../../../rules/broker-rules.ts'
 import { rulesSchema } from '../../../rules/pipeline/rule-schema.ts'
-import { SUPERSEDED, type Attempt, type ConfiguredSetting } from './configured-setting.ts'
+import { causeAndRemedy, SUPERSEDED, type Attempt, type ConfiguredSetting } from './configured-setting.ts'
 import { ABSENT, fingerprintsOf, historyOf, mergeFile, versionOf } from './file-merge.ts'
 
 /** No queue can have this name. */
@@ -42,8 +42,8 @@ export class RulesFollower implements ConfiguredSetting {
   }
 
   explain(): string {
-    const cause = this.#obstacle === undefined ? '' : ` because ${this.#obstacle}`
-    return `the rules differ between this node's configuration and the cluster, and the cluster's stay in use${cause}; correct the configuration, or run grapevine rules apply --file FILE`
+    const rest = causeAndRemedy(this.#obstacle, 'grapevine rules apply --file FILE')
+    return `the rules differ between this node's configuration and the cluster, and the cluster's stay in use${rest}`
   }
 
   #merge(stored: RuleList | undefined, previous: string | undefined): Omit<RuleList, 'revision'> | undefined {
