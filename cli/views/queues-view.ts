@@ -30,7 +30,7 @@ export function renderQueues({ queues, unresponsive }: QueuesView): string {
 export function renderRedrive({ redriven, remaining }: RedriveView): string {
   const moved = `${redriven} returned to their source queues`
   if (remaining === 0) return moved
-  return `${moved}; ${remaining} not returned: their source queue is unknown, deleted, unreachable or full`
+  return `${moved}; ${remaining} not returned: their source queue is unknown, deleted, unreachable or full, or the hook or a rule still fails`
 }
 
 export function renderRepublish({ published, remaining = 0 }: RepublishView): string {

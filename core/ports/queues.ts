@@ -176,7 +176,7 @@ export interface DeadLetterOrigin {
 
 export interface RedriveResult {
   readonly redriven: number
-  /** The requested count minus `redriven`. A message is not redriven if its source queue is unknown, deleted, unreachable or full. */
+  /** The requested count minus `redriven`. A message is not redriven if its source queue is unknown, deleted, unreachable or full, or the hook or a rule still fails. */
   readonly remaining: number
 }
 

@@ -151,7 +151,7 @@ const redriveSchema = responseSchema('The result of a redrive.', {
   remaining: z
     .number()
     .describe(
-      'Messages that were not returned: their source queue is unknown, deleted, unreachable or full.',
+      'Messages that were not returned: their source queue is unknown, deleted, unreachable or full, or the hook or a rule still fails.',
     ),
 })
 
