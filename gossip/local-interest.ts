@@ -8,6 +8,7 @@
  * node's current and lingering filters.
  */
 import { BurstDetector } from '../core/burst-detector.ts'
+import { chain } from '../core/collections/chain.ts'
 import type { Incarnation, NodeId } from '../core/ids.ts'
 import { TopicHasher } from '../core/interest-hash.ts'
 import { limits } from '../core/limits.ts'
@@ -204,7 +205,7 @@ export class LocalInterest {
 
   /** Returns a snapshot of the subscribed and the lingering filters. */
   #filters(): Iterable<string> {
-    return Iterator.concat(this.#components.local.filters(), this.#lingering.snapshot())
+    return chain(this.#components.local.filters(), this.#lingering.snapshot())
   }
 
   /** A faster way to add filters without wildcards before `load` or `start`. Returns false if `change` must be called instead. */

@@ -5,6 +5,7 @@
  * sole subscriber has been packed (see `pack`). Shared subscriptions are indexed separately. Invariants: no cached result is stale; `match`
  * lists each subscriber once, however many of its subscriptions match, and omits subscribers whose ACL denies the topic.
  */
+import { chain } from '../../core/collections/chain.ts'
 import { mergeSubscriptions } from '../../core/merged-match.ts'
 import type {
   InterestListener,
@@ -72,7 +73,7 @@ export class TrieLocalIndex implements LocalIndex {
     const listed = this.#ordinary.filters()
     const announced =
       this.#partsAlone.size === 0 ? listed : listed.filter(filter => !this.#partsAlone.has(filter))
-    return Iterator.concat(announced, this.#packed.filters())
+    return chain(announced, this.#packed.filters())
   }
 
   *groups(): Iterable<LocalGroup> {

@@ -7,7 +7,7 @@ const token = { epoch: 1, revision: 1 }
 
 const corruptions: readonly (readonly [complaint: string, corrupt: (session: Session) => void])[] = [
   ['in order of position', ({ queue }) => void (queue.nextPosition = 0)],
-  ['the bytes in flight', ({ queue }) => void queue.inflightBytes++],
+  ['the bytes in flight', ({ queue }) => void (queue.inflightBytes += 1)],
   [
     'those of new messages',
     ({ history, queue }) => void (history.tails = [{ from: 'old', token, position: queue.nextPosition }]),
