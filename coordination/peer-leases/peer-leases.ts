@@ -10,7 +10,7 @@
  */
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import { isCount, type Fields } from '../../core/json-value.ts'
-import type { Member } from '../../core/ports/membership.ts'
+import { machineOf, type Member } from '../../core/ports/membership.ts'
 import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import { AbsentIncarnations } from './absent-incarnations.ts'
 import type { IncarnationRef } from '../records/keys.ts'
@@ -150,7 +150,8 @@ export class PeerLeases {
         ? this.#context.isOver(nodeId, incarnation)
         : member.incarnation > incarnation
     })
-    this.#witnessList.want(members.filter(({ nodeId }) => nodeId !== this.#context.nodeId))
+    const others = members.filter(({ nodeId }) => nodeId !== this.#context.nodeId)
+    this.#witnessList.want(isFailoverOnLastMachine(members) ? [] : others)
   }
 
   /** Rewrites the witness list after the coordination store was restored or emptied. */
@@ -206,4 +207,14 @@ export class PeerLeases {
     this.#absent.onRefused({ nodeId, incarnation }, revision)
     return true
   }
+}
+
+/**
+ * True if one machine runs all members, including a promoted replica. They then name no witnesses, like a lone node. Otherwise the loss of
+ * that machine would leave no witness to fence them, and their replicas could not be promoted.
+ */
+function isFailoverOnLastMachine(members: readonly Member[]): boolean {
+  const nodes = members.filter(({ promotedReplica }) => promotedReplica === undefined)
+  const hostsReplica = members.some(member => nodes.some(({ nodeId }) => nodeId === member.promotedReplica))
+  return hostsReplica && new Set(nodes.map(machineOf)).size === 1
 }

@@ -184,7 +184,8 @@ export class RetainedSync {
    * node, counts only if no linked peer serves clients.
    */
   get isSynchronized(): boolean {
-    const peers = [...this.#peers.values()]
+    // A promoted replica compares nothing.
+    const peers = [...this.#peers.values()].filter(({ member }) => member.promotedReplica === undefined)
     if (peers.some(peer => peer.isLinkUp && !peer.isCompared && peer.coverage.knowsBetter)) return false
     const sources = peers.some(isServing) ? peers.filter(isServing) : peers
     return peers.length === 0 || sources.some(({ isCompared }) => isCompared)

@@ -116,6 +116,25 @@ describe('A node with a replication factor of 3 and no sessions.inSyncReplicasMi
     assert.ok(home.broker!.coordinator.knownNodes.isRetired('node-1'), 'the failover has completed')
   })
 
+  it('fails over to a restarted machine, after the only other one was lost while it ran a promoted replica', async () => {
+    await start({ nodes: 3 })
+    home.loseMachine()
+    const promotedOn = (): string | undefined =>
+      world.node('node-1').broker!.coordinator.members.find(({ nodeId }) => nodeId === home.nodeId)
+        ?.promotedReplica
+    await until(() => promotedOn() !== undefined, 10_000)
+    const host = promotedOn()!
+    const restarted = host === 'node-1' ? 'node-2' : 'node-1'
+    await stop(restarted)
+    await world.clock.advance(200)
+    world.node(host).loseMachine()
+    world.node(restarted).boot()
+    await world.clock.advance(40_000)
+    subscriber.connect(restarted)
+    await world.clock.advance(10_000)
+    assert.deepEqual(world.receivedBy('subscriber'), [payloadOf('publisher', 1)])
+  })
+
   it('acknowledges at once as the only machine, without a warning', async () => {
     await start({ nodes: 1 })
     assert.equal(home.broker!.replica!.isAwaited, undefined)
