@@ -431,7 +431,7 @@ export class PeerForwarder implements Forwarder {
     }
     if (kind === frameKind.go) {
       peer.held?.release(sequence)
-      if (peer.queue.isDurable) this.#sendWaiting(peer)
+      this.#sendWaiting(peer)
       return true
     }
     if (kind === frameKind.flush) return this.flushes.onFlush(peer, sequence)

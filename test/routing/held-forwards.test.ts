@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { limits } from '../../core/limits.ts'
-import type { BackPressure, HeldPublisher } from '../../core/ports/routing.ts'
+import type { Acceptance, BackPressure, HeldPublisher } from '../../core/ports/routing.ts'
 import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { CountedAcceptance, ForwardingNode, publication } from './support/forwarding-node.ts'
@@ -100,5 +100,27 @@ describe('a publisher whose message goes to a slow subscriber on another node', 
     subscribers.catchUp()
     for (let i = 0; i < 10_000 && reborn.received.length < count; i++) await clock.advance(1)
     assert.equal(reborn.received.length, count)
+  })
+
+  it('has its waiting messages sent after the pause, even if the outbox has gone out of use meanwhile', async () => {
+    let redispatch: Acceptance | undefined
+    a.forwarder.onUndelivered((_node, _message, _target, handover) => {
+      redispatch = handover
+      handover?.expect()
+    })
+    const { queue } = a.forwarder.peers.byId.get('b')!
+    queue.makeDurable()
+    a.forwarder.forwardToGroup('b', publication('refused', 1), { group: 'g', filter: 't' }, undefined, 0)
+    a.forwarder.forward('b', publication('first', 1), publisher)
+    await clock.advance(10)
+    queue.makeDurable()
+    a.forwarder.forward('b', publication('second', 1), publisher)
+    await clock.advance(10)
+    redispatch?.settle()
+    assert.deepEqual([queue.isDurable, b.received], [false, ['first']])
+
+    subscribers.catchUp()
+    await clock.advance(10)
+    assert.deepEqual(b.received, ['first', 'second'])
   })
 })
