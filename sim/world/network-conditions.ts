@@ -23,6 +23,18 @@ interface BandwidthLimit {
   readonly bytesPerMs: number
   readonly sinceMs: number
   freeAtMs: number
+  /** The connections that have queued data here. */
+  readonly connections: Set<Connection>
+}
+
+interface Connection {
+  /** The time at which the connection closed, and so lost its queued data. Infinity while it is open. */
+  readonly closedAtMs: number
+}
+
+interface CongestionPeriod {
+  readonly fromMs: number
+  readonly toMs: number
 }
 
 /** The state of the path from one site to another. */
@@ -44,15 +56,25 @@ export class NetworkConditions {
   /** Only the directions that have had a fault. */
   readonly #directions = new Map<Site, Map<Site, Direction>>()
   readonly #listeners = new Set<() => void>()
-  /** Congestion periods, added by `unclog`. Each lasts until its last queued message is transmitted, which may be in the future. */
-  readonly congestionPeriods: { readonly fromMs: number; readonly toMs: number }[] = []
-
+  readonly #liftedLimits: { readonly limit: BandwidthLimit; readonly atMs: number }[] = []
   readonly #now: () => number
 
   constructor(profile: LatencyProfile, random: Random, now: () => number) {
     this.#profile = profile
     this.#random = random
     this.#now = now
+  }
+
+  /**
+   * One period for each `unclog`. It lasts until the last queued message is transmitted, which may be in the future, or until all
+   * connections with queued data have closed.
+   */
+  get congestionPeriods(): readonly CongestionPeriod[] {
+    return this.#liftedLimits.map(({ limit: { sinceMs, freeAtMs, connections }, atMs }) => {
+      const closingTimesMs = [...connections].map(({ closedAtMs }) => closedAtMs)
+      const discardedAtMs = connections.size === 0 ? Infinity : Math.max(atMs, ...closingTimesMs)
+      return { fromMs: sinceMs, toMs: Math.min(freeAtMs, discardedAtMs) }
+    })
   }
 
   isBlocked(from: Site, to: Site): boolean {
@@ -78,25 +100,26 @@ export class NetworkConditions {
   /** Limits the bandwidth of a direction, so that messages queue up. */
   clog(from: Site, to: Site, bytesPerMs: number): void {
     const nowMs = this.#now()
-    this.#direction(from, to).clog = { bytesPerMs, sinceMs: nowMs, freeAtMs: nowMs }
+    this.#direction(from, to).clog = { bytesPerMs, sinceMs: nowMs, freeAtMs: nowMs, connections: new Set() }
   }
 
   /** Removes the bandwidth limit. Messages that are already queued keep their delivery times. */
   unclog(from: Site, to: Site): void {
     const direction = this.#direction(from, to)
     const { clog } = direction
-    if (clog !== undefined) this.congestionPeriods.push({ fromMs: clog.sinceMs, toMs: clog.freeAtMs })
+    if (clog !== undefined) this.#liftedLimits.push({ limit: clog, atMs: this.#now() })
     direction.clog = undefined
   }
 
   /** Draws the one-way delay for a message of the given size. */
-  delayMs(from: Site, to: Site, bytes: number): number {
+  delayMs(from: Site, to: Site, bytes: number, connection?: Connection): number {
     const { baseMs, jitterMs, tailShare, tailMs, bytesPerMs } = this.#profile
     const jitter = -Math.log(1 - this.#random.fraction()) * jitterMs
     const tail = this.#random.fraction() < tailShare ? tailMs : 0
     const { extraMs, clog } = this.#directions.get(from)?.get(to) ?? HEALTHY
     const onTheWayMs = baseMs + jitter + tail + extraMs
     if (clog === undefined) return onTheWayMs + bytes / bytesPerMs
+    if (connection !== undefined) clog.connections.add(connection)
     clog.freeAtMs = Math.max(this.#now(), clog.freeAtMs) + bytes / clog.bytesPerMs
     return onTheWayMs + clog.freeAtMs - this.#now()
   }

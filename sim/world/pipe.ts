@@ -19,7 +19,8 @@ export class Pipe {
   #items: Item[] = []
   #lastReadyMs = 0
   #isPumping = false
-  #isClosed = false
+  /** Infinity while the pipe is open. */
+  closedAtMs = Infinity
 
   constructor(clock: Clock, conditions: NetworkConditions, from: Site, to: Site) {
     this.#clock = clock
@@ -29,16 +30,20 @@ export class Pipe {
     this.#unsubscribe = conditions.onChanged(() => this.#pump())
   }
 
+  get #isClosed(): boolean {
+    return this.closedAtMs < Infinity
+  }
+
   push(bytes: number, deliver: () => void): void {
     if (this.#isClosed) return
-    const delayMs = this.#conditions.delayMs(this.#from, this.#to, bytes)
+    const delayMs = this.#conditions.delayMs(this.#from, this.#to, bytes, this)
     this.#lastReadyMs = Math.max(this.#lastReadyMs, this.#clock.now() + delayMs)
     this.#items.push({ readyMs: this.#lastReadyMs, deliver })
     this.#pump()
   }
 
   close(): void {
-    this.#isClosed = true
+    this.closedAtMs = Math.min(this.closedAtMs, this.#clock.now())
     this.#items = []
     this.#unsubscribe()
   }
