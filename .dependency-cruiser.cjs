@@ -79,9 +79,9 @@ module.exports = {
     {
       name: 'core-is-a-leaf',
       severity: 'error',
-      comment: 'core must not import other folders, packages or node: modules.',
+      comment: 'core must not import other folders, node: modules, or any package but the text decoder.',
       from: { path: '^core/' },
-      to: { pathNot: '^core/' },
+      to: { pathNot: `^core/|${vendor('@exodus/bytes')}` },
     },
     ...Object.entries(layers).map(([folder, above]) => ({
       name: `${folder}-imports-downward`,

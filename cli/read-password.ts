@@ -1,6 +1,8 @@
 import { createInterface } from 'node:readline/promises'
 import { Writable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
+import { decodeText } from '../core/decode-text.ts'
+import { errorMessage } from '../core/errors.ts'
 import { UsageError } from './errors.ts'
 import { io } from './io.ts'
 
@@ -35,6 +37,10 @@ async function askTwice(username: string): Promise<string> {
 }
 
 async function firstLine(): Promise<string> {
-  const text = (await buffer(io().stdin)).toString()
-  return text.split(/\r?\n/, 1)[0] ?? ''
+  const bytes = await buffer(io().stdin)
+  try {
+    return decodeText(bytes).split('\n', 1)[0] ?? ''
+  } catch (error) {
+    throw new UsageError(`cannot read the password from standard input: ${errorMessage(error)}`)
+  }
 }

@@ -1,7 +1,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { readFile, stat } from 'node:fs/promises'
 import { rootCertificates } from 'node:tls'
-import { decodePem, decodeText } from '../../core/decode-text.ts'
+import { decodePem, decodeSecret } from '../../core/decode-text.ts'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import { isPlaceholder, PLACEHOLDER_IN_FILE } from '../../core/placeholder.ts'
 
@@ -84,7 +84,7 @@ export function certificatesOf(bundle: Buffer | undefined): X509Certificate[] {
 }
 
 async function readPassword(path: string): Promise<string> {
-  const password = (await read('passwordFile', path, decodeText)).replace(/\n+$/, '')
+  const password = await read('passwordFile', path, decodeSecret)
   if (password === '' || password.includes('\n')) {
     throw unusable('passwordFile', path, 'must contain only the password, on one line')
   }

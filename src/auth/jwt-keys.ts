@@ -10,7 +10,7 @@ import {
   type JWTVerifyOptions,
 } from 'jose'
 import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
-import { decodePem, decodeText } from '../../core/decode-text.ts'
+import { decodePem, decodeSecret, decodeText } from '../../core/decode-text.ts'
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
 import { isPlaceholder, PLACEHOLDER_IN_FILE } from '../../core/placeholder.ts'
 import { within } from '../../core/promises.ts'
@@ -58,16 +58,25 @@ export async function loadTokenVerifier(
 const TIMEOUT_MS = 5_000
 const SECRET_ALGORITHMS = ['HS256', 'HS384', 'HS512']
 
-/** Reads an HMAC secret. Strips the trailing newlines that editors add to a text secret. */
+/** Reads an HMAC secret. */
 async function readSecret(setting: string, path: string): Promise<TokenVerifier> {
-  const bytes = await readKeyFile(setting, path, contents => contents)
-  const end = bytes.findLastIndex(byte => byte !== 0x0a && byte !== 0x0d) + 1
-  const isText = bytes.every(byte => byte >= 0x20 || byte === 0x0a || byte === 0x0d)
-  const secret = isText ? bytes.subarray(0, end) : bytes
+  const secret = await readKeyFile(setting, path, bytes =>
+    isText(bytes) ? Buffer.from(decodeSecret(bytes)) : bytes,
+  )
   if (secret.length === 0) throw unusable(setting, path, 'it is empty')
   if (isPlaceholder(secret.toString())) throw unusable(setting, path, PLACEHOLDER_IN_FILE)
   return async (token, options) =>
     (await jwtVerify(token, secret, { ...options, algorithms: SECRET_ALGORITHMS })).payload
+}
+
+/** False for a binary key. Random bytes after a byte order mark are often valid UTF-16, but hardly ever contain an ASCII character. */
+function isText(bytes: Buffer): boolean {
+  try {
+    const text = decodeText(bytes)
+    return /[\n -~]/.test(text) && !/[^\P{Cc}\n]/u.test(text)
+  } catch {
+    return false
+  }
 }
 
 /** Accepts a PEM public key or certificate. */

@@ -192,7 +192,7 @@ describe('authentication files', () => {
         const acl = await loadAclFile(path).catch((error: unknown) => {
           assert.ok(error instanceof GrapevineError && error.code === 'AUTH_FILE_INVALID', String(error))
           assert.ok(error.message.includes(path))
-          assert.match(error.message, /line \d+|UTF-16/)
+          assert.match(error.message, /line \d+/)
         })
         const isReadable = acl?.judge({ clientId, username }, RECEIVE, levels.join('/')) === true
         outcomes.add(acl === undefined ? 'error' : String(isReadable))

@@ -30,6 +30,13 @@ describe('grapevine passwd', () => {
     assert.equal(await readFile(file, 'utf8'), '')
   })
 
+  it('leaves out the byte order mark of a password on standard input', async () => {
+    const file = join(directory, 'marked')
+    await passwd([file, 'alice'], '\ufeffsecret\r\n')
+    const hash = (await loadPasswords(file)).get('alice')
+    assert.ok(hash !== undefined && (await isPasswordOf(hash, Buffer.from('secret'))))
+  })
+
   it('writes SCRAM verifiers, and refuses to mix them with password hashes', async () => {
     const file = join(directory, 'users.scram')
     assert.equal((await passwd([file, 'alice', '--scram'], 'secret\n'))[0], 0)

@@ -13,8 +13,6 @@ describe('decodeText', () => {
     ['UTF-8 with a byte order mark', Buffer.from(`\ufeff${text}`)],
     ['UTF-16 with a byte order mark', Buffer.from(`\ufeff${text}`, 'utf16le')],
     ['big-endian UTF-16 with a byte order mark', utf16be(`\ufeff${text}`)],
-    ['UTF-16 without a mark', Buffer.from(text, 'utf16le')],
-    ['big-endian UTF-16 without a mark', utf16be(text)],
     ['lines ended by CRLF', Buffer.from(text.replaceAll('\n', '\r\n'))],
     ['lines ended by CR', Buffer.from(text.replaceAll('\n', '\r'))],
   ] as const) {
@@ -35,7 +33,13 @@ describe('decodeText', () => {
     assert.throws(() => decodeText(Buffer.from('first\nse\0cond')), /^Error: line 2 has a zero byte/))
 
   it('rejects truncated UTF-16', () =>
-    assert.throws(() => decodeText(Buffer.from(`\ufeff${text}`, 'utf16le').subarray(0, -1)), /UTF-16/))
+    assert.throws(() => decodeText(Buffer.from(`\ufeff${text}`, 'utf16le').subarray(0, -1)), /line 2/))
+
+  it('does not guess that a file without a mark is UTF-16', () =>
+    assert.throws(() => decodeText(Buffer.from('a: 1', 'utf16le')), /zero byte; save the file as UTF-8/))
+
+  it('keeps a replacement character that the file really has', () =>
+    assert.equal(decodeText(Buffer.from('# \ufffd')), '# \ufffd'))
 })
 
 describe('decodePem', () => {

@@ -1,5 +1,6 @@
 /** Converts a `mosquitto.conf`. A directive that restricts access and has no equivalent fails the conversion. */
 import { stat } from 'node:fs/promises'
+import { decodeText } from '../../../core/decode-text.ts'
 import { CERTIFICATES_PREFIX } from '../../../core/sparkplug.ts'
 import { readBounded } from '../read-bounded.ts'
 import { setBridges } from './bridges.ts'
@@ -105,7 +106,8 @@ async function checkAcl(acl: Directive, endpoints: readonly Endpoint[], report: 
 
 async function readRules(path: string): Promise<string | undefined> {
   try {
-    return (await stat(path)).isFile() ? (await readBounded(path, ACL_BYTES_MAX))?.toString() : undefined
+    const bytes = (await stat(path)).isFile() ? await readBounded(path, ACL_BYTES_MAX) : undefined
+    return bytes && decodeText(bytes)
   } catch {
     return undefined
   }

@@ -1,4 +1,5 @@
 import { resolve } from 'node:path'
+import { decodePem } from '../../../core/decode-text.ts'
 import type { QueueControl } from '../../../core/ports/queues.ts'
 import { KEY_FILE_BYTES_MAX, readLimitedFile } from '../../auth/auth-file.ts'
 import { readCaFile } from '../../auth/http-caller.ts'
@@ -93,7 +94,7 @@ export class CertificateMonitor {
     for (const key of CLIENT_FILES) {
       const path = auth.postgres.tls?.[key]
       if (path !== undefined) {
-        const pem = readLimitedFile(resolve(node.secretsDir ?? '', path), KEY_FILE_BYTES_MAX).then(String)
+        const pem = readLimitedFile(resolve(node.secretsDir ?? '', path), KEY_FILE_BYTES_MAX).then(decodePem)
         reads.push(validitiesOf(`auth.postgres.tls.${key}`, pem))
       }
       for (const { name, connector } of this.#sources.queues.declared()) {

@@ -1,4 +1,5 @@
 import { resolve } from 'node:path'
+import { decodeSecret } from '../../../core/decode-text.ts'
 import { errorMessage, GrapevineError } from '../../../core/errors.ts'
 import { KEY_FILE_BYTES_MAX, readLimitedFile } from '../../auth/auth-file.ts'
 import type { UserLookup } from '../../auth/postgres/row-reader.ts'
@@ -17,10 +18,11 @@ export async function readPostgresSecrets({ auth, node }: NodeConfig): Promise<P
   const { passwordFile, tls } = auth.postgres
   const readSecret = async (file: string): Promise<string> => {
     const path = resolve(node.secretsDir ?? '', file)
-    const bytes = await readLimitedFile(path, KEY_FILE_BYTES_MAX).catch((error: unknown) => {
-      throw new Error(`cannot read ${path}: ${errorMessage(error)}`)
-    })
-    return String(bytes).replace(/\r?\n$/, '')
+    try {
+      return decodeSecret(await readLimitedFile(path, KEY_FILE_BYTES_MAX))
+    } catch (error) {
+      throw new Error(`cannot read ${path}: ${errorMessage(error)}`, { cause: error })
+    }
   }
   try {
     return {
