@@ -49,7 +49,10 @@ export interface AccessHooks {
 /** A hook has timed out, or has too many calls pending. */
 export class HookBusyError extends Error {}
 
-export function hookCredentials(authenticate: NonNullable<AccessHooks['authenticate']>): CredentialSource {
+export function hookCredentials(
+  authenticate: NonNullable<AccessHooks['authenticate']>,
+  hasAuthorizer = false,
+): CredentialSource {
   return { check: (credentials, done) => void ask(credentials).then(done) }
 
   async function ask(credentials: Credentials): Promise<Verdict> {
@@ -63,7 +66,7 @@ export function hookCredentials(authenticate: NonNullable<AccessHooks['authentic
       const { username: named = claimed, expiresAt, isSuperuser, acl } = admission
       const username = named === '' ? undefined : named
       const claims = { expiresAt: expiresAt && expiresAt.getTime() / 1000, isSuperuser, acl }
-      return { type: 'allowed', username, grant: grantOf(claims, { clientId, username }) }
+      return { type: 'allowed', username, grant: grantOf(claims, { clientId, username }, hasAuthorizer) }
     } catch (error) {
       const detail = `the authenticate hook failed: ${errorMessage(error)}`
       return error instanceof HookBusyError ? busy(detail) : { type: 'refused', reasonCode: 0x80, detail }

@@ -1,6 +1,5 @@
 import { claimText } from '../../core/jwt-claims.ts'
 import type { AccessClient, Grant } from '../../core/ports/access-policy.ts'
-import type { Logger } from '../../core/ports/logger.ts'
 import { ClientAcl, flagOf, isAbsent, type ClientAttributes } from './client-acl.ts'
 
 /** Unvalidated claims about a client, from a token, an HTTP response or a hook. */
@@ -12,34 +11,37 @@ export interface GrantClaims {
   readonly attributes?: unknown
 }
 
-/** Converts claims to a grant. Throws on an invalid expiry, ACL or attributes rather than grant too much. */
+/**
+ * Stands for `acl: []`, and matches nothing. Without it the ACL would be stored like an empty `{pub, sub, all}`, beside which an
+ * `acl.conf` grants nothing either.
+ */
+const ABSTAINING_RULE = { permission: 'deny', action: 'publish', topic: 'eq #' }
+
+/**
+ * Converts claims to a grant. Throws on an invalid expiry, ACL or attributes rather than grant too much. An empty list allows nothing
+ * by itself: it leaves the decision to the other ACLs and, with `hasAuthorizer`, to the authorization service.
+ */
 export function grantOf(
   { expiresAt, isSuperuser, acl, attributes }: GrantClaims,
   client: AccessClient,
+  hasAuthorizer: boolean,
 ): Grant {
   const seconds = typeof expiresAt === 'string' && /^\d+$/.test(expiresAt) ? Number(expiresAt) : expiresAt
   if (!isAbsent(seconds) && !Number.isFinite(seconds)) throw new Error('its time of expiry is not a number')
   const values = attributesOf(attributes ?? {})
-  // A service may send an empty list for a client without an ACL, so treat it as absent, not as an ACL that allows nothing.
-  const hasRules = !isAbsent(acl) && !(Array.isArray(acl) && acl.length === 0)
-  const rules = hasRules ? ClientAcl.parse(acl, client, values) : undefined
+  const isEmpty = Array.isArray(acl) && acl.length === 0
+  const hasRules = !isAbsent(acl) && !(isEmpty && hasAuthorizer)
+  const rules = hasRules ? ClientAcl.parse(isEmpty ? [ABSTAINING_RULE] : acl, client, values) : undefined
   return {
     expiresAtMs: isAbsent(seconds) ? undefined : (seconds as number) * 1000,
     rules: flagOf(isSuperuser) === true ? 'any' : rules,
   }
 }
 
-/** Returns a check of EMQX's field `clientid_override`, which warns of the first one that would change a client id. */
-export function overrideCheck(logger: Logger): (override: unknown, clientId: string) => void {
-  let hasWarned = false
-  return (override, clientId) => {
-    if (hasWarned || !override || override === clientId) return
-    hasWarned = true
-    logger.warn(
-      'clientid_override is ignored, so sessions and ${clientid} use the id that the client chose; verify that id at login instead',
-      { event: 'auth.emqx-differs', clientId },
-    )
-  }
+/** Returns the reason for refusing a client whose id differs from the one that EMQX's field `clientid_override` pins. */
+export function pinnedIdFault(override: unknown, clientId: string): string | undefined {
+  if (isAbsent(override) || override === '' || claimText(override) === clientId) return undefined
+  return `clientid_override allows only the client id ${JSON.stringify(override).slice(0, 128)}`
 }
 
 /** Converts `client_attrs` to strings. Omits values that `claimText` cannot convert, so their placeholders stay unresolved. */

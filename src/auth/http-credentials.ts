@@ -1,12 +1,12 @@
 /**
  * Authentication by an HTTP service. Responses are not cached. In EMQX's format, they can restrict the client:
- * `{"result": "allow", "is_superuser", "acl", "expire_at", "client_attrs"}`.
+ * `{"result": "allow", "is_superuser", "acl", "expire_at", "client_attrs", "clientid_override"}`.
  */
 import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import { addressOf } from '../../core/address-of.ts'
 import { errorMessage } from '../../core/errors.ts'
 import type { AccessClient, CredentialSource, Credentials, Verdict } from '../../core/ports/access-policy.ts'
-import { grantOf, overrideCheck } from './client-grant.ts'
+import { grantOf, pinnedIdFault } from './client-grant.ts'
 import { readCaFile } from './http-caller.ts'
 import { fillRequest, type RequestTemplate } from './http-request-template.ts'
 import { HttpService, type ServiceSettings } from './http-service.ts'
@@ -14,6 +14,7 @@ import { busy, denied, UNKNOWN } from './verdicts.ts'
 
 interface HttpSettings extends ServiceSettings, Omit<RequestTemplate, 'url'> {
   readonly url?: string | undefined
+  readonly authorize: { readonly url?: string | undefined }
   /** The action if the request fails or is skipped, the status is 3xx, 429 or 5xx, or a 200 response has no valid `result`. */
   readonly onFailure: 'deny' | 'ignore' | 'allow'
 }
@@ -28,7 +29,7 @@ export async function loadHttpCredentials(
   const ca = await readCaFile(caFile)
   const service = new HttpService({ purpose: 'authentication', url, timeoutMs, format, ca }, ports)
   const template = { ...http, url }
-  const checkOverride = overrideCheck(ports.logger)
+  const hasAuthorizer = http.authorize.url !== undefined
   return { check: (credentials, done, isLast = false) => void authenticate(credentials, isLast).then(done) }
 
   async function authenticate(credentials: Credentials, isLast: boolean): Promise<Verdict> {
@@ -53,10 +54,11 @@ export async function loadHttpCredentials(
 
   function allowed(client: AccessClient, fields: Readonly<Record<string, unknown>> | undefined): Verdict {
     if (fields === undefined) return { type: 'allowed', username: client.username }
-    checkOverride(fields['clientid_override'], client.clientId)
+    const idFault = pinnedIdFault(fields['clientid_override'], client.clientId)
+    if (idFault !== undefined) return denied(`the authentication service's ${idFault}`)
     const { expire_at: expiresAt, is_superuser: isSuperuser, acl, client_attrs: attributes } = fields
     try {
-      const grant = grantOf({ expiresAt, isSuperuser, acl, attributes }, client)
+      const grant = grantOf({ expiresAt, isSuperuser, acl, attributes }, client, hasAuthorizer)
       if ((grant.expiresAtMs ?? Infinity) <= ports.clock.wallNow())
         return denied('the authentication service sent an expire_at in the past')
       return { type: 'allowed', username: client.username, grant }

@@ -7,7 +7,8 @@ import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import { errorMessage } from '../../core/errors.ts'
 import { claimText, hasClaim, parseClaim } from '../../core/jwt-claims.ts'
 import type { CredentialSource, Credentials, Verdict } from '../../core/ports/access-policy.ts'
-import { grantOf, overrideCheck } from './client-grant.ts'
+import { isAbsent } from './client-acl.ts'
+import { grantOf, pinnedIdFault } from './client-grant.ts'
 import { readCaFile } from './http-caller.ts'
 import {
   KeysMissing,
@@ -28,26 +29,46 @@ interface JwtOptions {
   readonly clockToleranceMs?: number
 }
 
+interface AuthSettings {
+  readonly jwt: JwtOptions & TokenKeys
+  readonly caFile?: string | undefined
+  readonly http?: { readonly authorize: { readonly url?: string | undefined } }
+}
+
+/** The entry of `claims` for an issuer whose tokens have no audience. */
+const NO_AUDIENCE = 'aud='
+
 /** Returns undefined if no verification key is configured. Rejects with AUTH_FILE_INVALID. */
 export async function loadJwtCredentials(
-  { jwt, caFile }: { readonly jwt: JwtOptions & TokenKeys; readonly caFile?: string | undefined },
+  auth: AuthSettings,
   ports: ClockAndLogger,
   cache?: KeySetCache,
 ): Promise<CredentialSource | undefined> {
+  const { jwt, caFile } = auth
   const verify = await loadTokenVerifier(jwt, await readCaFile(caFile), ports, 'auth.jwt', cache)
-  if (jwt.jwks !== undefined && !jwt.claims.some(claim => /^(?:iss|aud)=/.test(claim)))
+  if (jwt.jwks !== undefined && !jwt.claims.some(claim => /^(?:iss|aud)=./.test(claim)))
     ports.logger.warn(
-      'auth.jwt.jwks is set without an issuer or audience, so tokens of every tenant and application that shares these keys are accepted; add iss=… and aud=… to auth.jwt.claims',
+      'auth.jwt.jwks is set without an issuer or audience, so tokens of every tenant that shares these keys are accepted; add iss=… to auth.jwt.claims',
       { event: 'auth.jwt-unrestricted' },
     )
-  return verify && jwtCredentials(jwt, verify, ports)
+  else if (!jwt.claims.some(claim => claim.startsWith('aud=')))
+    ports.logger.info(
+      'auth.jwt.claims names no audience, so tokens with the claim aud are refused; if yours have one, add aud=<its value>',
+      { event: 'auth.jwt-no-audience' },
+    )
+  return verify && jwtCredentials(auth, verify, ports)
 }
 
-function jwtCredentials(options: JwtOptions, verify: TokenVerifier, ports: ClockAndLogger): CredentialSource {
-  const checkOverride = overrideCheck(ports.logger)
-  const claims = options.claims.map(claim =>
-    parseClaim(claim.replaceAll('${username}', '%u').replaceAll('${clientid}', '%c')),
-  )
+function jwtCredentials(
+  { jwt: options, http }: AuthSettings,
+  verify: TokenVerifier,
+  ports: ClockAndLogger,
+): CredentialSource {
+  const hasAuthorizer = http?.authorize.url !== undefined
+  const claims = options.claims
+    .filter(claim => claim !== NO_AUDIENCE)
+    .map(claim => parseClaim(claim.replaceAll('${username}', '%u').replaceAll('${clientid}', '%c')))
+  const hasAudience = claims.some(([name]) => name === 'aud')
   const usernameClaim = options.usernameClaim ?? claims.find(([, value]) => value === '%u')?.[0] ?? 'sub'
   return { check }
 
@@ -68,18 +89,24 @@ function jwtCredentials(options: JwtOptions, verify: TokenVerifier, ports: Clock
       // jose rounds the current time down to whole seconds, so its time checks are disabled in favour of `checkTimes`.
       const payload = await verify(token, { clockTolerance: Number.MAX_VALUE })
       checkTimes(payload)
+      // RFC 7519 section 4.1.3: a recipient that does not find itself in `aud` must reject the token.
+      if (!hasAudience && !isAbsent(payload.aud))
+        throw new Error(
+          `it is for the audience ${JSON.stringify(payload.aud).slice(0, 256)}; if that is this broker, add aud=<that value> to auth.jwt.claims`,
+        )
       for (const [name, value] of claims) {
         const expected = value.replace(/%[cu]/g, mark => (mark === '%c' ? clientId : (claimedName ?? '')))
         if ((value.includes('%u') && claimedName === undefined) || !hasClaim(payload, name, expected))
           throw new Error(`its claim ${name} is not ${JSON.stringify(expected)}`)
       }
       const client = { clientId, username: usernameOf(payload, claimedName) }
-      checkOverride(payload['clientid_override'], clientId)
+      const idFault = pinnedIdFault(payload['clientid_override'], clientId)
+      if (idFault !== undefined) throw new Error(`its claim ${idFault}`)
       const { exp, acl, client_attrs: attributes } = payload
       return {
         type: 'allowed',
         username: client.username,
-        grant: grantOf({ expiresAt: exp, acl, attributes }, client),
+        grant: grantOf({ expiresAt: exp, acl, attributes }, client, hasAuthorizer),
       }
     } catch (error) {
       const detail = `its token was not accepted: ${reasonOf(error)}`

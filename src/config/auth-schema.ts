@@ -139,7 +139,7 @@ export const authSchema = section({
       .array(z.string().regex(/^[^=]+=/, 'expected <claim>=<value>'))
       .default([])
       .describe(
-        'claims a token must have, like aud=mqtt or client=%c; %c or ${clientid} is the client id, and %u or ${username} the user name of the CONNECT',
+        'claims a token must have, like aud=mqtt or client=%c; %c or ${clientid} is the client id, and %u or ${username} the user name of the CONNECT; jwks requires aud, which is aud= for tokens without an audience',
       ),
     usernameClaim: z
       .string()

@@ -70,7 +70,7 @@ describe('planted secrets', function () {
         directory: true,
         tenants: true,
         http: { url: url('auth'), headers: ['X-Key=PlantedHeader'] },
-        jwt: { jwks: url('keys'), from: 'username' },
+        jwt: { jwks: url('keys'), from: 'username', claims: ['aud=mqtt'] },
       },
       observability: { otlpEndpoint: url('spans').replace('//', '//u:PlantedPassword@') },
       webhooks: [

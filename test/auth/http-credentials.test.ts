@@ -6,6 +6,8 @@ import { mock } from 'node:test'
 import tls from 'node:tls'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { ClientAcl } from '../../src/auth/client-acl.ts'
+import { ClientRules } from '../../src/auth/client-rules.ts'
+import { loadAcl } from '../../src/auth/load-acl.ts'
 import { loadHttpCredentials } from '../../src/auth/http-credentials.ts'
 import { orderedSources } from '../../src/auth/ordered-sources.ts'
 import { configSchema } from '../../src/config/schema.ts'
@@ -13,9 +15,10 @@ import type { CredentialSource, Verdict } from '../../core/ports/access-policy.t
 import { AnsweringServer, json } from '../support/answering-server.ts'
 import { refusingPort } from '../support/refusing-port.ts'
 import { silentLogger } from '../support/silent-logger.ts'
+import { withAclFile } from './acl-files.ts'
 import { TestPki } from './test-pki.ts'
 import { verdictOn } from './verdict-on.ts'
-import { publishAction } from '../../src/auth/rule-source.ts'
+import { publishAction, type RuleSource } from '../../src/auth/rule-source.ts'
 
 const device = { username: 'device', password: Buffer.from('sec"ret') }
 
@@ -88,9 +91,6 @@ describe('HttpCredentials', () => {
       true,
     )
 
-    server.answer = () => json({ result: 'allow', acl: [] })
-    const ruleless = await verdictOn(source, device)
-    assert.equal(ruleless.type === 'allowed' && ruleless.grant?.rules, undefined)
     server.answer = () => json({ result: 'allow', is_superuser: true })
     assert.deepEqual(await verdictOn(source, device), {
       type: 'allowed',
@@ -298,17 +298,37 @@ describe('HttpCredentials', () => {
     })
   })
 
-  it('warns once that it ignores a clientid_override', async () => {
-    const warn = mock.fn()
-    const { auth } = configSchema.parse({ auth: { http: { url: server.url } } })
-    const source = await loadHttpCredentials(auth, { clock, logger: { ...silentLogger, warn } })
-    const counts = []
-    for (const id of [undefined, '', 'c1', 'c2', 'c3']) {
+  it('refuses a client whose id differs from clientid_override, even with onFailure: allow', async () => {
+    const source = await open({ onFailure: 'allow' })
+    const outcomes = []
+    for (const id of [undefined, '', 'c1', 'c2']) {
       server.answer = () => json({ result: 'allow', clientid_override: id })
-      assert.equal((await verdictOn(source!, device)).type, 'allowed')
-      counts.push(warn.mock.callCount())
+      const verdict = await verdictOn(source, device)
+      outcomes.push(verdict.type === 'refused' ? verdict.reasonCode : verdict.type)
     }
-    assert.deepEqual(counts, [0, 0, 0, 1, 1])
+    assert.deepEqual(outcomes, ['allowed', 'allowed', 'allowed', 0x87])
+  })
+
+  it('grants nothing for an empty ACL, and leaves the decision to an ACL file or an authorization service', async () => {
+    server.answer = () => json({ result: 'allow', acl: [] })
+    const mayRead = async (sources: RuleSource[], http = {}): Promise<boolean[]> => {
+      const verdict = await verdictOn(await open(http), device)
+      assert.equal(verdict.type, 'allowed')
+      const client = { clientId: 'c1', username: 'device' }
+      const rights = new ClientRules(sources).rightsOf(client, verdict.grant?.rules)
+      return ['a', 'b'].map(
+        topic => rights?.mayRead(topic) !== false && rights?.mayWrite(topic, 0, false) !== false,
+      )
+    }
+    assert.deepEqual(await mayRead([]), [false, false])
+    assert.deepEqual(await mayRead([], { authorize: { url: server.url } }), [true, true])
+    for (const [aclFormat, text] of [
+      ['mosquitto', 'pattern a'],
+      ['emqx', '{allow, all, all, ["a"]}.'],
+    ] as const) {
+      const acl = await withAclFile(text, aclFile => loadAcl({ aclFile, aclFormat }, silentLogger))
+      assert.deepEqual(await mayRead([acl!]), [true, false], aclFormat)
+    }
   })
 
   it('keeps the circuit breaker closed when one client causes HTTP 500', async () => {

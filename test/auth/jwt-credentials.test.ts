@@ -67,15 +67,21 @@ describe('JwtCredentials', () => {
     return verdictOn(source, { username, password: Buffer.from(await token) })
   }
 
-  it('warns that it ignores a clientid_override', async () => {
-    const events: string[] = []
-    const source = await loadJwtCredentials(
-      { jwt: { from: 'password', claims: [], secretFile: join(directory, 'secret') } },
-      { clock, logger: { ...silentLogger, warn: (_message, { event }) => events.push(event) } },
-    )
-    const token = await sign({ clientid_override: 'other' }, SECRET, { alg: 'HS256' })
-    assert.equal((await verdictOn(source!, { password: Buffer.from(token) })).type, 'allowed')
-    assert.deepEqual(events, ['auth.emqx-differs'])
+  it('accepts a token with clientid_override only under that client id', async () => {
+    const pinned = (id: unknown) => judge(sign({ clientid_override: id }, SECRET, { alg: 'HS256' }))
+    for (const id of ['c1', '', null]) assert.equal((await pinned(id)).type, 'allowed')
+    for (const id of ['other', 0, ['c1']]) assertRefused(await pinned(id), /clientid_override/)
+  })
+
+  it('refuses a token with an audience unless auth.jwt.claims names it', async () => {
+    const secretFile = join(directory, 'secret')
+    for (const claims of [[], ['aud=']]) {
+      const check = (payload: JWTPayload) =>
+        judge(sign(payload, SECRET, { alg: 'HS256' }), { secretFile, claims })
+      assert.equal((await check({})).type, 'allowed')
+      assertRefused(await check({ aud: 'photos' }), /audience "photos".* aud=.* auth\.jwt\.claims/)
+      assertRefused(await check({ aud: ['photos', 'wiki'] }), /audience \["photos","wiki"\]/)
+    }
   })
 
   function assertRefused(verdict: Verdict, detail: RegExp): void {
@@ -330,16 +336,13 @@ describe('JwtCredentials', () => {
     })
 
     it('warns unless an issuer or audience is required', async () => {
-      for (const [claim, count] of [
-        ['device=%c', 1],
-        ['iss=a', 0],
-        ['aud=a', 0],
+      for (const [claims, count] of [
+        [['aud='], 1],
+        [['aud=', 'iss=a'], 0],
+        [['aud=a'], 0],
       ] as const) {
         const logger = new MemoryLogger()
-        await loadJwtCredentials(
-          { jwt: { from: 'password', claims: [claim], jwks: server.url } },
-          { clock, logger },
-        )
+        await loadJwtCredentials({ jwt: { from: 'password', claims, jwks: server.url } }, { clock, logger })
         assert.equal(logger.lines.filter(({ message }) => /issuer or audience/.test(message)).length, count)
       }
     })

@@ -48,7 +48,7 @@ describe('JWT, HTTP and mTLS configuration', () => {
 
   it('counts as an authentication source, so that auth.anonymous is not required', () => {
     for (const config of [
-      { auth: { jwt: { jwks: 'https://login.example.com/keys' } } },
+      { auth: { jwt: { jwks: 'https://login.example.com/keys', claims: ['aud=mqtt'] } } },
       { auth: { http: { url: 'http://127.0.0.1:5000/auth' } } },
       { mqtt: { tls: { clientCaFile: 'ca.pem' } } },
     ])
@@ -85,6 +85,7 @@ describe('config check', () => {
     const url = 'http://127.0.0.1/caf%c3%a9'
     const authorize = { url }
     const jwks = 'http://127.0.0.1/keys'
+    const claims = ['aud=mqtt']
     const warningsOf = async (auth: NonNullable<NodeConfigInput['auth']>): Promise<string> => {
       const messages: string[] = []
       const warn: Logger['warn'] = (message, { event }) => {
@@ -102,9 +103,9 @@ describe('config check', () => {
       [{ http: { url, authorize, headers: ['X=${password}'] } }, /set auth.http.authorize.headers$/],
       [{ http: { url, authorize: { url, headers: [] }, headers: ['X=${password}'] } }, /^$/],
       [{ anonymous: true, http: { authorize } }, /no source verifies user names/],
-      [{ jwt: { jwks }, directory: true, http: { authorize } }, /set auth.jwt.usernameClaim/],
-      [{ jwt: { jwks } }, /^$/],
-      [{ jwt: { jwks, claims: ['name=${username}'] }, http: { authorize } }, /^$/],
+      [{ jwt: { jwks, claims }, directory: true, http: { authorize } }, /set auth.jwt.usernameClaim/],
+      [{ jwt: { jwks, claims } }, /^$/],
+      [{ jwt: { jwks, claims: [...claims, 'name=${username}'] }, http: { authorize } }, /^$/],
       [{ jwt: { jwks, claims: ['aud=${AUDIENCE}'] } }, /^auth.jwt.claims: \$\{AUDIENCE\} has no value/],
     ]
     for (const [auth, expected] of cases) assert.match(await warningsOf(auth), expected)
@@ -126,7 +127,11 @@ describe('config check', () => {
       return lines
     }
     const url = 'http://127.0.0.1/'
-    for (const sources of [{ http: { url } }, { jwt: { jwks: url } }, { directory: true }]) {
+    for (const sources of [
+      { http: { url } },
+      { jwt: { jwks: url, claims: ['aud=mqtt'] } },
+      { directory: true },
+    ]) {
       assert.deepEqual(await warnedLines('% default\n{allow, all}.', sources), ['2'])
       assert.deepEqual(await warnedLines('{deny, all}.', sources), [])
     }

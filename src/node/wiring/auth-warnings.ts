@@ -108,17 +108,17 @@ export function logEmqxDifferences(
   const hasClientAcls = hasTokens || hasLogins
   if (hasTokens)
     logger.info(
-      'auth.jwt: unlike in EMQX, a wrongly signed token is refused instead of passed to the next source; iat, is_superuser and clientid_override are ignored; and the user name is the claim of auth.jwt.usernameClaim (by default sub), not the name in CONNECT',
+      'auth.jwt: unlike in EMQX, a wrongly signed token is refused instead of passed to the next source; iat and is_superuser are ignored; a client whose id differs from clientid_override is refused; and the user name is the claim of auth.jwt.usernameClaim (by default sub), not the name in CONNECT',
       fields,
     )
   if (hasLogins)
     logger.info(
-      'auth.http.url: unlike in EMQX, clientid_override is ignored, and a failed request goes to the next source only with auth.http.onFailure: ignore',
+      'auth.http.url: unlike in EMQX, a client whose id differs from clientid_override is refused, and a failed request goes to the next source only with auth.http.onFailure: ignore',
       fields,
     )
   if (hasClientAcls)
     logger.info(
-      'auth: unlike in EMQX, a per-client ACL filters deliveries instead of refusing a subscription; qos does not limit a subscribe rule; a condition such as ipaddr disables an allow rule and widens a deny rule; and whatever no ACL allows is denied',
+      'auth: unlike in EMQX, a per-client ACL filters deliveries instead of refusing a subscription; qos does not limit a subscribe rule; a condition such as ipaddr disables an allow rule and widens a deny rule; and whatever no ACL allows is denied, also with an empty acl',
       fields,
     )
   if (hasAuthorizer)

@@ -74,7 +74,8 @@ export async function loadAccess(
   ): CredentialSource | undefined => {
     const certificate = tls?.clientCaFile && certificateCredentials(tls.clientUsername)
     const asked = names.flatMap(name => (name === 'certificate' ? certificate : sources[name]) || [])
-    if (hooks.authenticate !== undefined) asked.unshift(hookCredentials(hooks.authenticate))
+    if (hooks.authenticate !== undefined)
+      asked.unshift(hookCredentials(hooks.authenticate, auth.http.authorize.url !== undefined))
     return asked.length === 0 ? undefined : orderedSources(asked)
   }
   const credentials = credentialsOf(order, mqtt.tls)
