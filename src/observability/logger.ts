@@ -21,7 +21,10 @@ export function createLogger({ level, format, destination }: LoggerOptions): Log
   const pretty = format === 'pretty' || (format === 'auto' && process.stderr.isTTY)
   const sink = destination ?? openStderr()
   const isColoured = destination === undefined && process.stderr.isTTY
-  const stream = pretty ? { write: (line: string) => sink.write(prettyLine(line, isColoured)) } : sink
+  const stream = {
+    write: (line: string) =>
+      sink.write(`${pretty ? prettyLine(line, isColoured) : escapeControls(line.trimEnd())}\n`),
+  }
   const options = {
     // The adapter applies the level, so that a change reaches all child loggers.
     level: 'debug',
@@ -55,6 +58,14 @@ function openStderr(): DestinationStream {
   }
 }
 
+/** Characters that a terminal interprets, or that reorder or break a line. JSON escapes only those below U+0020. */
+const TERMINAL_CONTROLS = /[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu
+
+/** Uses JSON's escapes, so that a JSON line keeps its values. */
+function escapeControls(text: string): string {
+  return text.replace(TERMINAL_CONTROLS, found => `\\u${found.charCodeAt(0).toString(16).padStart(4, '0')}`)
+}
+
 const COLOURS: Readonly<Record<string, number>> = { debug: 34, info: 32, warn: 33, error: 31 }
 
 /** Formats a pino line in local time, as in `[12:34:56.789] INFO: node-0  link up {"peer":"node-1"}`. */
@@ -66,7 +77,7 @@ function prettyLine(line: string, isColoured: boolean): string {
   const shown = isColoured ? `\u001b[${COLOURS[level ?? ''] ?? 0}m${label}\u001b[0m` : label
   const who = node === undefined ? '' : `${node}  `
   const fields = Object.keys(rest).length === 0 ? '' : ` ${JSON.stringify(rest)}`
-  return `[${at.toTimeString().slice(0, 8)}.${ms}] ${shown}: ${who}${msg ?? ''}${fields}\n`
+  return `[${at.toTimeString().slice(0, 8)}.${ms}] ${shown}: ${escapeControls(who + (msg ?? '') + fields)}`
 }
 
 class PinoAdapter implements Logger {

@@ -80,6 +80,17 @@ describe('createLogger', () => {
     )
   })
 
+  for (const format of ['json', 'pretty'] as const)
+    it(`escapes terminal controls and bidirectional overrides in the ${format} format`, () => {
+      const { logger, lines } = collect({ level: 'info', format })
+      const text = 'é\u001b[2J\n\u007f\u009b\u202e\u2066\u2028😀'
+      logger.child({ node: text }).info(text, { event: 'test.a', topic: text })
+      const [line = ''] = lines
+      assert.match(line, /^[ -~é😀]+\n$/u)
+      assert.equal(line.split('\\u009b\\u202e').length, 4)
+      if (format === 'json') assert.partialDeepStrictEqual(JSON.parse(line), { msg: text, topic: text })
+    })
+
   it('omits lines below its level', () => {
     const { logger, lines } = collect({ level: 'warn', format: 'json' })
     logger.debug('a', { event: 'test.a' })
