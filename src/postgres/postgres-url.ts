@@ -1,5 +1,5 @@
 /** Parses PostgreSQL connection URLs. This file does not load `pg`, so that configuration schemas can use it. */
-const SSL_MODES = ['disable', 'require', 'verify-ca', 'verify-full'] as const
+const SSL_MODES = ['disable', 'prefer', 'require', 'verify-ca', 'verify-full'] as const
 const SHAPE = /^postgres(?:ql)?:\/\/([^\s:@/?#]+)@([^\s@/?#]+)\/([^\s@/?#]+)(?:\?([^\s#]+))?$/
 const SERVERS_MAX = 16
 
@@ -26,10 +26,7 @@ export function parsePostgresUrl(url: string): PostgresUrl {
   if (Object.keys(unknown).length > 0)
     throw new Error(`the only parameters are sslmode and target_session_attrs; ${MALFORMED}`)
   const sslMode = SSL_MODES.find(mode => mode === sslmode)
-  if (sslMode !== sslmode)
-    throw new Error(
-      `sslmode must be one of ${SSL_MODES.join(', ')}; allow and prefer can fall back to plain text`,
-    )
+  if (sslMode !== sslmode) throw new Error(`sslmode must be one of ${SSL_MODES.join(', ')}`)
   if (!['any', 'read-write', 'primary'].includes(target))
     throw new Error('target_session_attrs must be any, read-write or primary')
   return {
@@ -44,8 +41,9 @@ export function parsePostgresUrl(url: string): PostgresUrl {
 /** Returns why the URL is invalid or contradicts the `tls` key beside it, or undefined if it is usable. */
 export function postgresUrlFault(url: string, hasTls: boolean): string | undefined {
   try {
-    const isPlain = parsePostgresUrl(url).sslMode === 'disable'
-    return isPlain && hasTls ? 'sslmode=disable contradicts tls; remove one of them' : undefined
+    const { sslMode } = parsePostgresUrl(url)
+    const mayBePlain = sslMode === 'disable' || sslMode === 'prefer'
+    return mayBePlain && hasTls ? `sslmode=${sslMode} contradicts tls; remove one of them` : undefined
   } catch (error) {
     return (error as Error).message
   }

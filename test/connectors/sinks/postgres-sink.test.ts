@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict'
-import { mkdtemp, readFile, rm } from 'node:fs/promises'
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { PostgresServer, SINK_COLUMNS } from '../../../bench/peers/postgres-server.ts'
 import { Authority } from '../../support/authority.ts'
+import { eventually } from '../../support/polling.ts'
 import { awkward, awkwardProperties, ENQUEUED_US, message, sinkOpener } from './sink-harness.ts'
 
 const PASSWORD = 'correct horse'
@@ -85,13 +86,58 @@ describe('PostgreSQL sink', function () {
     await assert.rejects(connect('plain', { tls: { caFile: 'password' } }), /tls.caFile contains no PEM/)
   })
 
+  const isEncrypted = async (name: string) =>
+    (
+      await server.query<{ ssl: boolean }>(
+        `SELECT ssl FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE application_name = 'grapevine ${name}'`,
+      )
+    )[0]?.ssl
+
+  it('uses TLS if the server offers it, unless sslmode is disable', async () => {
+    await connect('plain', { name: 'default' })
+    await connect('plain', { name: 'disabled', url: `${server.urlOf('sink')}?sslmode=disable` })
+    assert.deepEqual([await isEncrypted('default'), await isEncrypted('disabled')], [true, false])
+  })
+
+  it('connects without TLS if the server admits the user only that way, unless sslmode requires TLS', async () => {
+    const lines = [
+      'hostssl all legacy all reject',
+      'host all admin,legacy all trust',
+      'host all all all scram-sha-256',
+    ]
+    const [{ hba_file: file = '' } = {}] = await server.query<{ hba_file?: string }>('SHOW hba_file')
+    await writeFile(file, lines.join('\n'))
+    await server.query('CREATE USER legacy SUPERUSER; SELECT pg_reload_conf()')
+    const url = server.urlOf('legacy')
+    await eventually(() =>
+      assert.rejects(connect('plain', { url: `${url}?sslmode=require` }), /rejects connection/),
+    )
+    await connect('plain', { name: 'legacy', url })
+    assert.equal(await isEncrypted('legacy'), false)
+  })
+
+  it('connects to a server without TLS, unless sslmode requires TLS', async () => {
+    const plain = await PostgresServer.start()
+    try {
+      await plain.query(`CREATE TABLE plain (${SINK_COLUMNS})`)
+      const url = plain.urlOf('admin')
+      assert.equal(await (await connect('plain', { url })).send([message('1')]), 'accepted')
+      await assert.rejects(connect('plain', { url: `${url}?sslmode=require` }), /does not support SSL/)
+      await assert.rejects(
+        connect('plain', { url: plain.urlOf('nobody') }),
+        /^Error: [^;]*password authentication/,
+      )
+    } finally {
+      await plain.close()
+    }
+  })
+
   it('checks as much of the certificate as sslmode asks for', async () => {
     // The certificate is for 127.0.0.1 only.
     const urlWith = (mode: string) => `postgres://sink@localhost:${server.port}/postgres?sslmode=${mode}`
     const tls = { caFile: 'ca' }
     await connect('plain', { name: 'required', url: urlWith('require') })
-    const sessions = `SELECT ssl FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE application_name = 'grapevine required'`
-    assert.deepEqual(await server.query(sessions), [{ ssl: true }])
+    assert.equal(await isEncrypted('required'), true)
     await connect('plain', { url: urlWith('verify-ca'), tls })
     await assert.rejects(connect('plain', { url: urlWith('verify-ca') }), /certificate/)
     await assert.rejects(connect('plain', { url: urlWith('verify-full'), tls }), /does not match/)

@@ -33,7 +33,8 @@ describe('sink definitions', () => {
     for (const [path, keys] of [
       ['table', { ...postgres, table: 'a"; DROP TABLE b' }],
       ['url', { ...postgres, url: 'postgres://%zz@db/iot' }],
-      ['url', { ...postgres, url: 'postgres://me@db/iot?sslmode=prefer' }],
+      ['url', { ...postgres, url: 'postgres://me@db/iot?sslmode=allow' }],
+      ['url', { ...postgres, url: 'postgres://me@db/iot?sslmode=prefer', tls: {} }],
       ['url', { ...postgres, url: 'postgres://me@db,/iot' }],
       ['url', { ...postgres, url: 'postgres://me@db/iot?sslmode=disable', tls: {} }],
       ['brokers.0', { ...kafka, brokers: ['k:70000'] }],
