@@ -135,7 +135,8 @@ module.exports = {
       severity: 'error',
       comment: 'src/node depends on ports; only src/node/wiring may import adapters.',
       from: { path: '^src/node/', pathNot: wiring },
-      to: { path: adapters },
+      // data-dir.ts does its own file I/O.
+      to: { path: adapters, pathNot: '^src/system/private-directory\\.ts$' },
     },
     {
       name: 'operators-side-below-nodes',

@@ -5,6 +5,7 @@ import { parseRecord } from '../../coordination/records/json-record.ts'
 import { errorMessage, foreignDataDir, GrapevineError } from '../../core/errors.ts'
 import type { NodeConfig } from '../config/schema.ts'
 import { MANAGED_ETCD_DIR } from '../../core/managed-etcd-dir.ts'
+import { makePrivate } from '../system/private-directory.ts'
 
 const REQUESTS = ['init', 'init --force', 'init --force --empty', 'join --force'] as const
 /** A `grapevine etcd` command that waits in the directory until the supervisor carries it out, once. */
@@ -20,6 +21,8 @@ export interface MemberIdentity {
 
 const REQUEST_FILE = 'request'
 const IDENTITY_FILE = 'member.json'
+/** A configured directory may be the root of a disk that other programs use too. */
+const OWN_ENTRY = /^(etcd-data|request|member\.json|lost\+found)(\.|$)/
 
 /** `coordination.etcd.managed.dataDir`: etcd's own data, the member's identity, and a pending request. */
 export class MemberDirectory {
@@ -43,9 +46,9 @@ export class MemberDirectory {
     return existsSync(`${this.dataPath}.recovered`)
   }
 
-  /** Creates the directory, or checks that it is this node's. Throws DATA_DIR_UNWRITABLE or DATA_DIR_FOREIGN. */
+  /** Creates the directory, or checks that it is this node's, and closes it to other accounts. Throws DATA_DIR_UNWRITABLE or DATA_DIR_FOREIGN. */
   async open(): Promise<void> {
-    await mkdir(this.#path, { recursive: true })
+    await mkdir(this.#path, { recursive: true, mode: 0o700 })
       .then(() => access(this.#path, constants.W_OK))
       .catch((error: unknown) => {
         throw new GrapevineError(
@@ -54,6 +57,7 @@ export class MemberDirectory {
         )
       })
     await this.readIdentity()
+    await makePrivate(this.#path, name => OWN_ENTRY.test(name))
   }
 
   async readIdentity(): Promise<MemberIdentity> {

@@ -7,6 +7,7 @@ import type { NoteFile } from '../../core/ports/note-file.ts'
 import type { NodeId, DataDirIdentity } from '../../core/ids.ts'
 import { tryParseJson } from '../../core/json-value.ts'
 import { MANAGED_ETCD_DIR } from '../../core/managed-etcd-dir.ts'
+import { makePrivate } from '../system/private-directory.ts'
 
 const MARKER_FILE = 'grapevine.json'
 /** Holds the member id under which the node last joined, if that differs from its configured id (after a failover). */
@@ -49,7 +50,8 @@ export async function readMarker(dir: string): Promise<Record<string, unknown> |
 }
 
 /**
- * Marks a missing or empty directory as this node's, and checks that any other already is. Throws DATA_DIR_UNWRITABLE or DATA_DIR_FOREIGN.
+ * Marks a missing or empty directory as this node's, and checks that any other already is. Closes it to other accounts.
+ * Throws DATA_DIR_UNWRITABLE or DATA_DIR_FOREIGN.
  */
 export async function claimDataDir(dir: string, identity: DataDirIdentity): Promise<void> {
   await createDir(dir)
@@ -64,6 +66,7 @@ export async function claimDataDir(dir: string, identity: DataDirIdentity): Prom
     return
   }
   assertMarkerMatches(dir, marker, identity)
+  await makePrivate(dir)
 }
 
 /** Throws DATA_DIR_FOREIGN unless a node with that identity can start on the directory. */
@@ -210,6 +213,7 @@ async function writeNote(dir: string, name: string, text: string | undefined, mo
 /** Writes the marker file, `grapevine.json`, atomically and with fsync. Throws DATA_DIR_UNWRITABLE. */
 export async function writeMarker(dir: string, content: Readonly<Record<string, unknown>>): Promise<void> {
   await createDir(dir)
+  await makePrivate(dir)
   await writeNote(dir, MARKER_FILE, JSON.stringify({ format: FORMAT, ...content }, null, 2))
 }
 
@@ -233,7 +237,7 @@ export async function removeMarkedDir(dir: string): Promise<void> {
 }
 
 function createDir(dir: string): Promise<unknown> {
-  return mkdir(dir, { recursive: true }).catch((error: unknown) => {
+  return mkdir(dir, { recursive: true, mode: 0o700 }).catch((error: unknown) => {
     throw unusable(dir, error)
   })
 }

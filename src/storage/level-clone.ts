@@ -13,7 +13,7 @@ export async function cloneLevel(from: string, to: string): Promise<void> {
   const manifest = await readFile(join(from, manifestFile))
   // A running compaction's tables have numbers that the clone will reuse. Through a link, the clone would overwrite them.
   const firstUnused = new Manifest(parseLog(manifest).writes).nextFile
-  await mkdir(to, { recursive: true })
+  await mkdir(to, { recursive: true, mode: 0o700 })
   for (const file of await readdir(from)) {
     const isTable = file.endsWith('.ldb') && Number.parseInt(file, 10) < firstUnused
     const copy = (): Promise<void> => copyFile(join(from, file), join(to, file), constants.COPYFILE_EXCL)

@@ -1,4 +1,4 @@
-import { readdir, readFile, stat } from 'node:fs/promises'
+import { mkdir, readdir, readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { getHeapStatistics } from 'node:v8'
 import { isMainThread } from 'node:worker_threads'
@@ -30,9 +30,12 @@ const opened = new Map<string, LevelDatabase>()
  * DATA_DIR_UNWRITABLE or STORE_CORRUPT.
  */
 export async function openLevel(dir: string, writeBufferBytes = WRITE_BUFFER_BYTES): Promise<LevelDatabase> {
-  const damage = await findDamage(dir).catch((error: unknown) => {
-    throw unwritable(dir, errorMessage(error), error)
-  })
+  // LevelDB would create the directory with the permissions of the umask.
+  const damage = await mkdir(dir, { recursive: true, mode: 0o700 })
+    .then(() => findDamage(dir))
+    .catch((error: unknown) => {
+      throw unwritable(dir, errorMessage(error), error)
+    })
   if (damage !== undefined) throw corrupt(dir, damage)
   if (isOpenHere(dir)) throw locked(dir)
   // Constructed only after the check, because it opens itself automatically.

@@ -17,7 +17,7 @@ export function localReplicaStores(
 ): Required<ReplicaStores> {
   return {
     async list(): Promise<readonly NodeId[]> {
-      await mkdir(dir, { recursive: true })
+      await mkdir(dir, { recursive: true, mode: 0o700 })
       return (await readdir(dir)).filter(isNodeId)
     },
 
