@@ -132,6 +132,7 @@ export interface LocalBroker {
   readonly options: {
     readonly topicLevelsMax: number
     readonly retainAvailable: boolean
+    readonly allowControlCharacters?: boolean
   }
   readonly timeline: Pick<Timeline, 'now'>
   readonly retained: Pick<RetainedReplica, 'bucketCount' | 'topicsOf' | 'entryOf'> & {

@@ -104,6 +104,7 @@ export interface CompiledRules {
 export interface MessageLimits {
   readonly topicLevelsMax: number
   readonly packetBytesMax: number
+  readonly allowControlCharacters?: boolean
 }
 
 export interface PipelineContext {

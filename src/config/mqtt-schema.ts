@@ -34,6 +34,12 @@ export const mqttSchema = section({
     .default(1_048_576)
     .describe('maximum MQTT packet size; a larger packet closes the connection'),
   topicLevelsMax: integer(1, 32_768).default(128).describe('maximum levels in a topic or filter'),
+  allowControlCharacters: z
+    .boolean()
+    .default(false)
+    .describe(
+      'accept control characters, such as line breaks, and Unicode non-characters in topics, filters, client ids, user names and message properties; a subscriber that uses libmosquitto disconnects at such a message',
+    ),
   receiveMax: integer(1, 65_535)
     .default(1024)
     .describe('maximum unacknowledged QoS 1 and 2 messages from one client (Receive Maximum)'),
@@ -79,7 +85,10 @@ export const mqttSchema = section({
   responseTopicPrefix: z
     .string()
     .max(256)
-    .regex(/^[^+#]*$/, 'expected a topic without wildcards')
+    .regex(
+      /^[^+#\p{Cc}\p{Noncharacter_Code_Point}]*$/u,
+      'expected a topic without wildcards or control characters',
+    )
     .default('')
     .describe(
       'prefix of the Response Information, which is followed by the client id; if empty, none is sent',

@@ -7,6 +7,8 @@ export interface MqttOptions {
   readonly keepAliveMax: number
   readonly packetBytesMax: number
   readonly topicLevelsMax: number
+  /** See control-characters.ts. */
+  readonly allowControlCharacters?: boolean
   readonly receiveMax: number
   /** Number of topic aliases a client may use; 0 disables them. */
   readonly topicAliasMax: number

@@ -101,6 +101,7 @@ export interface MqttServices extends NodeServices {
   /** The part of `QueuePort` that is told when a consumer connects, disconnects or changes its subscriptions, or a session is lost. */
   readonly queues?:
     { subscriptionsChanged(clientId: ClientId): void; disown(clientId: ClientId): boolean } | undefined
+  readonly links?: { isLinkUser(username: string | undefined): boolean } | undefined
   /** Throttled log of the clients that hit their subscription quota. */
   readonly overQuota: ClientWarning
   /** Throttled log of the clients that exceed their publish rate limit. */

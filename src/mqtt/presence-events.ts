@@ -12,6 +12,7 @@ import type { SessionRecord, StoredSession } from '../../core/ports/storage/sess
 import { queueNameOf } from '../../core/queues/queue-names.ts'
 import { fullTopic, localClientId, localName, tenantOfClientId } from '../../core/directory/tenant-names.ts'
 import type { ConnectRequest } from './connection/connect-request.ts'
+import { percentEncodeControlCharacters } from './control-characters.ts'
 import type { MqttServices } from './mqtt-services.ts'
 import { brokerMessage, type OwnPublications } from './own-publications.ts'
 import { reason } from './reason-codes.ts'
@@ -190,5 +191,5 @@ function connectionFields(connection: ClientIdentity, client: ConnectedClient): 
 
 /** Percent-encodes the client id into exactly one level. `%` is encoded too, so that no two ids share a topic. */
 function clientTopic(clientId: ClientId, event: 'connected' | 'disconnected'): string {
-  return `clients/${clientId.replace(/[/+#%]/g, encodeURIComponent)}/${event}`
+  return `clients/${percentEncodeControlCharacters(clientId.replace(/[/+#%]/g, encodeURIComponent))}/${event}`
 }

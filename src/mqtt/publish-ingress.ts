@@ -19,8 +19,9 @@ import { NO_VERSION } from '../../core/retained/limit-usage.ts'
 import { compareStamps } from '../../core/retained/retained-entry.ts'
 import { isReservedTopic, isTooLong, topicNameFault } from '../../core/topic.ts'
 import { isReservedInTenant, tenantOfTopic } from '../../core/directory/tenant-names.ts'
-import { hasReturned } from './bridges/loop-marker.ts'
+import { hasReturned, removeForgedMarkers } from './bridges/loop-marker.ts'
 import type { AcknowledgementSlot } from './connection/acknowledgement-queue.ts'
+import { textRefusalOf } from './control-characters.ts'
 import { delayedHook, DelayedIngress, withTopic, type DelayRequest } from './delayed/delayed-ingress.ts'
 import type { MqttServices } from './mqtt-services.ts'
 import { sources, type PublishOrigin, type PublishSource } from './publish-origin.ts'
@@ -129,6 +130,8 @@ export class PublishIngress {
     const fault = topicNameFault(topic, isNew ? topicLevelsMax : Infinity)
     if (fault !== undefined) return { reasonCode: reason.topicNameInvalid, detail: `the topic ${fault}` }
     if (isNew) {
+      const refusal = textRefusalOf(message, this.#services.options)
+      if (refusal !== undefined) return refusal
       const detail = this.#sizeFaultOf(origin.source, message)
       if (detail !== undefined) return { reasonCode: reason.packetTooLarge, detail }
       if (retain && !retainAvailable) return refusals.retainUnavailable
@@ -229,6 +232,7 @@ export class PublishIngress {
 
   /** Applies the rules, and puts delayed messages into envelopes. Returns undefined if the message is to be published as it is. */
   #transform(origin: PublishOrigin, message: Publication): RuleOutput | Refusal | undefined {
+    removeForgedMarkers(origin.source, message)
     const delayed = this.#delayed
     const request = delayed?.parse(origin, message.topic)
     if (delayed !== undefined && request !== undefined) return this.#delay(delayed, origin, message, request)

@@ -13,6 +13,15 @@ export const refusals = {
   noTenant: refusal(reason.notAuthorized, 'the topic belongs to no tenant, or is reserved for the broker'),
   tooLongInTenant: refusal(reason.topicNameInvalid, "the topic is too long with its tenant's prefix"),
   notUtf8: refusal(reason.payloadFormatInvalid, 'the payload is declared as UTF-8, but is not'),
+  controlInTopic: refusal(
+    reason.topicNameInvalid,
+    'the topic contains a control character or non-character (mqtt.allowControlCharacters)',
+  ),
+  /** A bridge or link gives a message up at this reason code, but would retry it after 0x83 Implementation specific error. */
+  controlInProperty: refusal(
+    reason.payloadFormatInvalid,
+    'a property contains a control character or non-character (mqtt.allowControlCharacters)',
+  ),
   overRateLimit: refusal(reason.quotaExceeded, 'the client exceeds its publish rate limit'),
   retainUnavailable: refusal(
     reason.retainNotSupported,

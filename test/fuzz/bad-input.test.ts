@@ -151,9 +151,10 @@ describe('A broker that receives malformed or unusual input while it serves othe
       })
 
       it('a message whose topic has control characters and non-characters is either delivered or refused', async () => {
-        const topic = `${broker.unique()}/\u{1}\u{7f}\u{9f}\u{fffe}\u{ffff}`
+        const root = broker.unique()
+        const topic = `${root}/\u{1}\u{7f}\u{9f}\u{fffe}\u{ffff}`
         const watcher = await broker.connect(version)
-        await watcher.subscribe(topic)
+        await watcher.subscribe(`${root}/#`)
         const client = await broker.connect(version)
         client.publish(topic, 'strange')
         const answer = await client.settle().then(

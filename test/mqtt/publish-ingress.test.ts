@@ -21,7 +21,7 @@ interface Message {
   readonly payload: Buffer
   readonly qos: 1
   readonly retain: boolean
-  readonly properties?: { readonly payloadFormatIndicator: boolean }
+  readonly properties?: { readonly payloadFormatIndicator?: boolean; readonly contentType?: string }
 }
 
 function rulesOf(mayWrite: (topic: string, username: string | undefined) => boolean): AccessRules {
@@ -154,6 +154,12 @@ describe('PublishIngress', function () {
     ['a wildcard in the topic', { topic: 'a/+' }, ['transfer']],
     ['a topic below $SYS', { topic: '$SYS/forged' }, ['transfer']],
     ['too many topic levels', { topic: 'a/'.repeat(200) }, ['failedNodeWill', ...queues]],
+    ['a line break in the topic', { topic: 'a\n' }, ['failedNodeWill', ...queues]],
+    [
+      'a control character in a property',
+      { properties: { contentType: 'a\tb' } },
+      ['mqtt3', 'admin', 'failedNodeWill', ...queues],
+    ],
     [
       'an oversized payload',
       { payload: Buffer.alloc(2 ** 21) },

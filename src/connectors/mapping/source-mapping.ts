@@ -31,12 +31,13 @@ class RecordScope extends PayloadScope {
   readonly textHeaders: [string, string][] = []
   readonly #key: Buffer | undefined
 
-  constructor({ topic, key, value = EMPTY, headers }: SourceRecord) {
+  constructor({ topic, key, value = EMPTY, headers }: SourceRecord, isStrict: boolean) {
     super(value)
     this.kafkaTopic = topic
     this.#key = key
     for (const [name, text = EMPTY] of headers)
-      if (fitsProperty(name) && fitsProperty(text)) this.textHeaders.push([name.toString(), text.toString()])
+      if (fitsProperty(name, isStrict) && fitsProperty(text, isStrict))
+        this.textHeaders.push([name.toString(), text.toString()])
   }
 
   get key(): string {
@@ -53,10 +54,11 @@ class RecordScope extends PayloadScope {
 export function recordMapper(
   { mqttTopic, qos, retain }: { readonly mqttTopic: string; readonly qos: number; readonly retain: boolean },
   topicLevelsMax: number,
+  allowControlCharacters = false,
 ): (record: SourceRecord) => Publication {
   const topicOf = topicTemplate(new Compiler(RECORD_VARIABLES), mqttTopic)
   return record => {
-    const scope = new RecordScope(record)
+    const scope = new RecordScope(record, !allowControlCharacters)
     const topic = topicOf(scope)
     checkTopic(topic, topicLevelsMax)
     const properties = withUserProperties(undefined, scope.textHeaders)
@@ -64,6 +66,6 @@ export function recordMapper(
   }
 }
 
-function fitsProperty(bytes: Buffer): boolean {
-  return bytes.length <= 0xffff && isMqttString(bytes, 0, bytes.length)
+function fitsProperty(bytes: Buffer, isStrict: boolean): boolean {
+  return bytes.length <= 0xffff && isMqttString(bytes, 0, bytes.length, isStrict)
 }

@@ -52,7 +52,8 @@ export class KafkaSource implements ConnectorDriver {
   constructor(definition: KafkaSourceDefinition, context: DriverContext) {
     this.#definition = definition
     this.#context = context
-    this.#messageOf = recordMapper(definition, context.broker.options.topicLevelsMax)
+    const { topicLevelsMax, allowControlCharacters } = context.broker.options
+    this.#messageOf = recordMapper(definition, topicLevelsMax, allowControlCharacters)
   }
 
   async open(events: DestinationEvents): Promise<Destination> {

@@ -16,11 +16,14 @@ const STEP_INTERVAL_MS = 200
 
 interface InboundLinkPorts extends ClusterInterestPorts {
   readonly cluster: string
+  /** Called when the result of `isLinkUser` may have changed. */
+  onUsersChanged(): void
 }
 
 export class InboundLinks {
   readonly #ports: InboundLinkPorts
   readonly #connections = new Set<InboundConnection>()
+  #users: ReadonlySet<string | undefined> = new Set()
   #mqtt: InterestBroker | undefined
   #running: { readonly interest: ClusterInterest; readonly timer: Timer } | undefined
 
@@ -55,8 +58,16 @@ export class InboundLinks {
     this.declarationsChanged()
   }
 
+  /** True if a link accepts this authenticated user. */
+  isLinkUser(username: string | undefined): boolean {
+    return username !== undefined && this.#users.has(username)
+  }
+
   declarationsChanged(): void {
     if (this.#mqtt === undefined) return
+    const before = this.#users
+    this.#users = new Set(this.#links().map(({ acceptUser }) => acceptUser))
+    if (this.#users.symmetricDifference(before).size > 0) this.#ports.onUsersChanged()
     for (const connection of this.#connections) {
       const fault = this.#authorize(connection, connection.link?.remoteCluster)
       if (fault !== undefined) connection.disconnect(reason.administrativeAction, fault)

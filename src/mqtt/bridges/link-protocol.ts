@@ -16,6 +16,11 @@ export const LINK_VERSION = '1'
 
 export const INTEREST_TOPIC = '$SYS/links/interest'
 
+/** True for the topics of the interest summaries, which reveal what clients subscribe to. */
+export function isLinkTopic(topic: string): boolean {
+  return topic.startsWith('$SYS/links/')
+}
+
 export function greeting(ownCluster: string, otherCluster: string): string {
   return `${LINK_VERSION} ${ownCluster} ${otherCluster}`
 }

@@ -5,14 +5,19 @@
  * The marker is a user property such as `grapevine-imported: link 1a2b3c4d`. It holds a hash of the topic, because responders often copy a
  * request's properties into their reply, which must still cross.
  *
+ * Sinks skip marked messages, so `removeForgedMarkers` lets only a link set the marker `link`. The bridge of another cluster connects as an
+ * ordinary client, so any publisher may set the marker `bridge` and the path, which only bridges honour.
+ *
  * Other bridges rely on a second property, the path, such as `grapevine-via: 1a2b3c4d @PLACE ID @PLACE ID`: the same hash, and the id of
  * each bridge that the message has crossed, oldest first. The places before an id say where the message was at that bridge; each is a hash
  * of a broker and a topic. Version 0.7.0 ignores everything but the ids.
  */
 import type { Publication } from '../../../core/publication.ts'
 import { retainedHash } from '../../../core/retained/retained-buckets.ts'
+import type { PublishSource } from '../publish-origin.ts'
 import { packetType } from '../wire/packet-types.ts'
 import { encodeUserProperty, userPropertiesNamed, withoutUserProperty } from '../wire/properties.ts'
+import { asBuffer } from '../wire/utf8.ts'
 
 const CROSSINGS = ['bridge', 'link', 'kafka'] as const
 
@@ -20,6 +25,7 @@ type Crossing = (typeof CROSSINGS)[number]
 type Message = Pick<Publication, 'topic' | 'properties'>
 
 const NAME = 'grapevine-imported'
+const NAME_BYTES = Buffer.from(NAME)
 const PATH_NAME = 'grapevine-via'
 /** A message that has crossed this many bridges is not relayed, which bounds the length of its path. */
 const PATH_LENGTH_MAX = 32
@@ -50,6 +56,21 @@ export function markCrossed(crossing: Crossing, message: Message, topic = messag
     markerOf(other, topic),
   )
   return Buffer.concat([marker, ...kept, withoutUserProperty(NAME, message.properties)])
+}
+
+/**
+ * Removes the markers that the source may not set, whatever their hash: a rule or a prefix can still change the topic. It changes the
+ * message in place, because the publisher reads the id that the router gives it.
+ */
+export function removeForgedMarkers({ kind }: PublishSource, message: Message): void {
+  const { properties } = message
+  if (properties === undefined || properties.length < TEMPLATES.link.length) return
+  // The markers of a queue's message were checked when it arrived.
+  if (kind === 'link' || kind === 'queue' || !asBuffer(properties).includes(NAME_BYTES)) return
+  const isForged = (value: string): boolean =>
+    value.startsWith('link ') || (kind !== 'kafka' && value.startsWith('kafka '))
+  const kept = withoutUserProperty(NAME, properties, isForged)
+  Object.assign(message, { properties: kept.length === 0 ? undefined : kept })
 }
 
 /** Returns the properties of `changed`, with the markers and path of `original` renewed for its topic. */

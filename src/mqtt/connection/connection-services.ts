@@ -26,7 +26,7 @@ export interface ConnectionServices extends MqttServices {
   readonly failedPublishes: FailedPublishes
   /** Absent if the MQTT layer is assembled without support for durable queues. */
   readonly queues?: QueuePort | undefined
-  readonly links?: Pick<InboundLinks, 'accept'> | undefined
+  readonly links?: Pick<InboundLinks, 'accept' | 'isLinkUser'> | undefined
   /** Absent unless `options.presenceEvents` is set. */
   readonly presence?: Pick<PresenceEvents, 'connected' | 'closed' | 'hasCrashReport'> | undefined
 }

@@ -16,7 +16,8 @@ const UNREADABLE = 'the ACL does not let the client read any matching topic'
 /** Explanations by SUBACK reason code, for filters other than queue filters. */
 const subscriptionRefusals: Readonly<Partial<Record<number, string>>> = {
   [reason.notAuthorized]: UNREADABLE,
-  [reason.topicFilterInvalid]: 'the filter is not valid, or has more levels than mqtt.topicLevelsMax',
+  [reason.topicFilterInvalid]:
+    'the filter is not valid, has a control character (mqtt.allowControlCharacters), or has more levels than mqtt.topicLevelsMax',
   [reason.sharedSubscriptionsNotSupported]: 'mqtt.sharedAvailable is false',
   [reason.wildcardSubscriptionsNotSupported]: 'mqtt.wildcardAvailable is false',
 }
@@ -59,6 +60,10 @@ export class RefusedRequests {
     this.#events?.record({ kind: 'publish-denied', clientId, username, remote, topic })
     const message = 'a message was dropped: the client may not publish to this topic'
     this.#note('client.publish-denied', message, client, { topic })
+  }
+
+  invalidPublication(client: Requester, topic: string, detail: string): void {
+    this.#note('client.publish-invalid', `a message was refused: ${detail}`, client, { topic })
   }
 
   subscription(client: Requester, filter: string, reasonCode: number): void {

@@ -12,6 +12,7 @@ import {
   loggableUsername,
   userFaultOf,
 } from '../connection/credential-check.ts'
+import { isRefusedText, textRefusalOf } from '../control-characters.ts'
 import { delayTargetOf } from '../delayed/delayed-ingress.ts'
 import { refusals, type Refusal } from '../publish-refusals.ts'
 import { protocolError, reason } from '../reason-codes.ts'
@@ -162,6 +163,7 @@ export function handleConnect(
   })
 }
 
+const HAS_CONTROL = 'contains a control character or non-character (mqtt.allowControlCharacters)'
 const BANNED = 'an operator has banned the client, its user or its address'
 
 /**
@@ -223,6 +225,10 @@ function connectFault(packet: ConnectPacket, { options }: ConnectionServices): P
   if (Buffer.byteLength(clientId) > limits.clientIdBytesMax) {
     return { reasonCode: reason.clientIdentifierNotValid, detail: 'client identifier is too long' }
   }
+  if (isRefusedText(clientId, options))
+    return { reasonCode: reason.clientIdentifierNotValid, detail: `client identifier ${HAS_CONTROL}` }
+  if (isRefusedText(packet.username ?? '', options))
+    return { reasonCode: reason.badUserNameOrPassword, detail: `user name ${HAS_CONTROL}` }
   if (packet.authenticationData !== undefined && packet.authenticationMethod === undefined) {
     return protocolError('authentication data without a method')
   }
@@ -230,6 +236,8 @@ function connectFault(packet: ConnectPacket, { options }: ConnectionServices): P
   const topicFault = topicNameFault(will.topic, options.topicLevelsMax)
   if (topicFault !== undefined)
     return { reasonCode: reason.topicNameInvalid, detail: `will topic ${topicFault}` }
+  const textRefusal = textRefusalOf(will, options)
+  if (textRefusal !== undefined) return { ...textRefusal, detail: `will: ${textRefusal.detail}` }
   if (isReservedTopic(will.topic)) return { reasonCode: reason.notAuthorized, detail: 'will to $SYS' }
   if (will.retain && !options.retainAvailable) {
     return { reasonCode: reason.retainNotSupported, detail: 'retained messages are not available' } // [MQTT-3.2.2-13]

@@ -8,6 +8,7 @@ import type { ClientAuthorization } from '../connection/client-authorization.ts'
 import type { Receipt } from '../connection/client-publications.ts'
 import { PlainPublication } from '../connection/plain-publication.ts'
 import { PublishGate } from '../connection/publish-gate.ts'
+import { isRefusedText, textRefusalOf } from '../control-characters.ts'
 import { malformed, protocolError, reason } from '../reason-codes.ts'
 import { isPadded, type SinkAction } from '../wire/packet-framer.ts'
 import { packetType, type PacketFault } from '../wire/packet-types.ts'
@@ -46,8 +47,11 @@ export function handlePublish(
   if (decoder.retain && !options.retainAvailable) {
     return { reasonCode: reason.retainNotSupported, detail: 'retained messages are not available' } // [MQTT-3.2.2-14]
   }
-  const refusal = refusalOf(connection, topic)
   const { qos, packetId } = decoder
+  const textRefusal = decoder.hasControlCharacter ? refuseText(connection, topic) : undefined
+  // Without a reason code in an acknowledgement, only a disconnect tells the client.
+  if (textRefusal !== undefined && (qos === 0 || connection.version < 5)) return malformed(textRefusal.detail)
+  const refusal = textRefusal ?? refusalOf(connection, topic)
   const payloadBytes = decoder.payloadEnd - decoder.payloadStart
   if (qos === 0 && refusal === refusals.notUtf8) return refusal
   const hook = refusal === refusals.notUtf8 ? undefined : services.ingress.hookFor(connection, topic)
@@ -183,8 +187,19 @@ function resolveAlias(connection: Connection, topicAlias: number): string | Pack
   if (topic === '') {
     return connection.topicAliases?.get(topicAlias) ?? protocolError(`topic alias ${topicAlias} is not known`)
   }
-  connection.topicAliases = (connection.topicAliases ?? new Map<number, string>()).set(topicAlias, topic)
+  // A packet without its topic is not checked for control characters.
+  if (decoder.hasControlCharacter && isRefusedText(topic, options))
+    connection.topicAliases?.delete(topicAlias)
+  else connection.topicAliases = (connection.topicAliases ?? new Map<number, string>()).set(topicAlias, topic)
   return topic
+}
+
+function refuseText(connection: Connection, topic: string): Refusal | undefined {
+  const { decoder, options, refused } = connection.services
+  const { payload, retain, properties } = decoder
+  const refusal = textRefusalOf({ topic, payload, retain, properties }, options)
+  if (refusal !== undefined) refused.invalidPublication(connection, topic, refusal.detail)
+  return refusal
 }
 
 function refusalOf(connection: Connection, topic: string): Refusal | undefined {

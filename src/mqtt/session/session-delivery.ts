@@ -14,6 +14,7 @@ import type { QoS } from '../../../core/qos.ts'
 import { repeatOf } from '../../../core/retained/queued-stamp.ts'
 import type { HeldMessage } from './held-messages.ts'
 import { hasWindowSpace } from './inflight-windows.ts'
+import { isHiddenDeletion } from '../control-characters.ts'
 import type { SessionClient } from './session-client.ts'
 import { keepsRetain, SessionSending } from './session-sending.ts'
 import type { SessionHistory } from '../migration/session-history.ts'
@@ -70,6 +71,7 @@ export abstract class SessionDelivery extends SessionSending {
 
   /** For `isPossiblyMissed`, see `SessionHistory.takes`. */
   deliver(publication: Publication, match: LocalMatch, from?: NodeId, isPossiblyMissed?: boolean): void {
+    if (isHiddenDeletion(publication, this.services.options)) return
     if (this.existingHistory?.mayBeInGap(publication.id) !== true)
       this.#deliverIfNew(publication, match, from, isPossiblyMissed)
     else this.#deliverAtomically(publication, match, from, isPossiblyMissed)

@@ -12,6 +12,7 @@ import type { SessionRecord, StoredSession, TailMark } from '../../../core/ports
 import { varintBytes } from '../../../core/publication.ts'
 import { isQueueFilter } from '../../../core/queues/queue-names.ts'
 import { topicMatches } from '../../../core/topic.ts'
+import { isLinkTopic } from '../bridges/link-protocol.ts'
 import { ClientPublications } from '../connection/client-publications.ts'
 import type { SessionArrival } from '../migration/arrival-state.ts'
 import type { QueueDeliveries, SessionClient } from './session-client.ts'
@@ -84,13 +85,17 @@ export class Session extends SessionDelivery implements LocalDelivery {
   identify(username = '', ownRules?: Grant['rules']): void {
     const isSameIdentity = this.#rights.isForIdentity(username, ownRules)
     const wasLimited = this.rights.isLimited
+    const wasLinkUser = this.#isLinkUser
     // The same identity may have lost rights in a change that `Reauthorization` has yet to apply to this session.
     this.#setRights(SessionRights.of(this.clientId, this.services.access.policy, username, ownRules))
     this.#reviewSubscriptions()
     if (isSameIdentity) return
     // A login with another identity does not inherit the subscriptions that it may not make.
     for (const text of this.#refused?.keys() ?? []) this.subscriptions.remove(text)
-    if ((wasLimited || this.rights.isLimited) && this.subscriptions.size > 0)
+    if (
+      (wasLimited || this.rights.isLimited || wasLinkUser !== this.#isLinkUser) &&
+      this.subscriptions.size > 0
+    )
       this.services.index.clearMatchCache()
   }
 
@@ -154,8 +159,12 @@ export class Session extends SessionDelivery implements LocalDelivery {
    * is that of a shared subscription. For a durable queue or stream, `topic` is its `aclTopicOf`.
    */
   mayRead(topic: string, group?: string): boolean {
-    if (!this.#rights.mayRead(topic)) return false
+    if (!this.#rights.mayRead(topic) || (isLinkTopic(topic) && !this.#isLinkUser)) return false
     return this.#refused === undefined || !this.#matchesOnly(this.#refused, topic, group)
+  }
+
+  get #isLinkUser(): boolean {
+    return this.services.links?.isLinkUser(this.#rights.username) === true
   }
 
   /**

@@ -7,6 +7,7 @@ import { isQueueFilter, withoutOption } from '../../../core/queues/queue-names.t
 import { hasWildcard, isSharedFilter, isTooLong, topicFilterFault } from '../../../core/topic.ts'
 import type { ClientIdentity } from '../connection/connection-roles.ts'
 import type { RefusedRequests } from '../connection/refused-requests.ts'
+import { isRefusedText } from '../control-characters.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { QueuePort } from '../queue-port.ts'
 import { reason } from '../reason-codes.ts'
@@ -60,8 +61,9 @@ export function grantSubscription(
   const { topic: text, qos, nl, rap, isRetainedPending } = requested
   const { services, isBridge } = subscriber
   const queues = isQueueFilter(text) ? services.queues : undefined
-  const code =
-    queues === undefined
+  const code = isRefusedText(text, services.options)
+    ? reason.topicFilterInvalid
+    : queues === undefined
       ? refusalOf(subscriber, session, requested)
       : queues.refusalOf(session, subscriber.version, requested)
   if (code !== undefined) {

@@ -162,13 +162,14 @@ export function walkPropertyBlock(
   return walkProperties(bytes, block.start, block.end, packet, visit) ?? block
 }
 
-/** Validates the properties in [`start`, `end`), which excludes the length prefix, for packet type `packet`. */
+/** Validates the properties in [`start`, `end`), without the length prefix, for packet type `packet`. For `isStrict`, see `isMqttString`. */
 export function walkProperties(
   bytes: Uint8Array,
   start: number,
   end: number,
   packet: number,
   visit?: PropertyVisitor,
+  isStrict = false,
 ): PacketFault | undefined {
   let at = start
   let seenLow = 0 // identifiers below 32
@@ -186,7 +187,7 @@ export function walkProperties(
       if (id < 32) seenLow |= bit
       else seenHigh |= bit
     }
-    const valueEnd = valueEndOf(bytes, at + 1, end, found.type)
+    const valueEnd = valueEndOf(bytes, at + 1, end, found.type, isStrict)
     if (valueEnd === -1) return malformed(`property 0x${id.toString(16)} is malformed`)
     if (found.positive && isZero(bytes, at + 1, valueEnd)) {
       return protocolError(`property 0x${id.toString(16)} may not be 0`)
@@ -242,8 +243,12 @@ export function userPropertiesNamed(name: string, properties: Uint8Array, packet
   return values
 }
 
-/** Returns a message's validated `properties` without the user properties of this name. */
-export function withoutUserProperty(name: string, properties: Uint8Array): Uint8Array {
+/** Returns a message's validated `properties` without the user properties of this name, or without those whose value `isRemoved`. */
+export function withoutUserProperty(
+  name: string,
+  properties: Uint8Array,
+  isRemoved?: (value: string) => boolean,
+): Uint8Array {
   const kept: Uint8Array[] = []
   let from = 0
   walkProperties(
@@ -253,7 +258,9 @@ export function withoutUserProperty(name: string, properties: Uint8Array): Uint8
     packetType.publish,
     (id, bytes, start, valueStart, end) => {
       if (id !== property.userProperty) return
-      if (decodeUtf8(bytes, valueStart + 2, valueStart + 2 + uint16(bytes, valueStart)) !== name) return
+      const nameEnd = valueStart + 2 + uint16(bytes, valueStart)
+      if (decodeUtf8(bytes, valueStart + 2, nameEnd) !== name) return
+      if (isRemoved?.(decodeUtf8(bytes, nameEnd + 2, end)) === false) return
       kept.push(bytes.subarray(from, start))
       from = end
     },
@@ -272,7 +279,7 @@ function isZero(bytes: Uint8Array, start: number, end: number): boolean {
 }
 
 /** Returns the end offset of the value at `at`, or -1 if it is malformed or extends past `end`. */
-function valueEndOf(bytes: Uint8Array, at: number, end: number, type: ValueType): number {
+function valueEndOf(bytes: Uint8Array, at: number, end: number, type: ValueType, isStrict: boolean): number {
   switch (type) {
     case 'flag':
       return at + 1 <= end ? at + 1 : -1
@@ -285,10 +292,10 @@ function valueEndOf(bytes: Uint8Array, at: number, end: number, type: ValueType)
     case 'binary':
       return prefixedEnd(bytes, at, end)
     case 'string':
-      return stringEnd(bytes, at, end)
+      return stringEnd(bytes, at, end, isStrict)
     case 'pair': {
-      const nameEnd = stringEnd(bytes, at, end)
-      return nameEnd === -1 ? -1 : stringEnd(bytes, nameEnd, end)
+      const nameEnd = stringEnd(bytes, at, end, isStrict)
+      return nameEnd === -1 ? -1 : stringEnd(bytes, nameEnd, end, isStrict)
     }
   }
 }
@@ -301,9 +308,9 @@ export function prefixedEnd(bytes: Uint8Array, at: number, end: number): number 
 }
 
 /** Like `prefixedEnd`, but the content must also be a valid MQTT UTF-8 string. */
-export function stringEnd(bytes: Uint8Array, at: number, end: number): number {
+export function stringEnd(bytes: Uint8Array, at: number, end: number, isStrict = false): number {
   const valueEnd = prefixedEnd(bytes, at, end)
-  return valueEnd !== -1 && isMqttString(bytes, at + 2, valueEnd) ? valueEnd : -1
+  return valueEnd !== -1 && isMqttString(bytes, at + 2, valueEnd, isStrict) ? valueEnd : -1
 }
 
 export function uint16(bytes: Uint8Array, at: number): number {

@@ -27,6 +27,8 @@ export class PublishDecoder {
   topic = ''
   /** Why `topic` is not a valid topic name; undefined if it is. */
   topicFault: TopicFault | undefined = undefined
+  /** True if the topic or a string property has a control character or non-character. */
+  hasControlCharacter = false
   qos: QoS = 0
   retain = false
   /** The packet identifier; 0 at QoS 0. */
@@ -84,6 +86,7 @@ export class PublishDecoder {
     if (topic === undefined) return malformed('topic is not UTF-8') // [MQTT-3.3.2-1]
     this.topic = topic
     this.topicFault = this.#topics.fault
+    this.hasControlCharacter = this.#topics.hasControlCharacter
     let at = topicEnd
     this.packetId = 0
     if (qos > 0) {
@@ -115,15 +118,22 @@ export class PublishDecoder {
   }
 
   #decodeProperties(bytes: Uint8Array, start: number, end: number): PacketFault | undefined {
-    this.#localPropertyBytes = 0
-    const fault = walkProperties(bytes, start, end, packetType.publish, this.#visit)
-    if (fault !== undefined) return fault
+    if (this.#walk(bytes, start, end, true) !== undefined) {
+      const fault = this.#walk(bytes, start, end, false)
+      if (fault !== undefined) return fault
+      this.hasControlCharacter = true
+    }
     if (this.#localPropertyBytes === end - start) return undefined
     this.properties =
       this.#localPropertyBytes === 0
         ? bytes.subarray(start, end)
         : forwardedProperties(bytes, start, end, packetType.publish)
     return undefined
+  }
+
+  #walk(bytes: Uint8Array, start: number, end: number, isStrict: boolean): PacketFault | undefined {
+    this.#localPropertyBytes = 0
+    return walkProperties(bytes, start, end, packetType.publish, this.#visit, isStrict)
   }
 
   readonly #visit = (

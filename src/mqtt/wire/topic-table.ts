@@ -21,6 +21,8 @@ const FNV_PRIME = 0x01000193
 export class TopicTable {
   /** Why the topic that `get` last returned is not a valid topic name; undefined if it is valid. */
   fault: TopicFault | undefined = undefined
+  /** True if the topic that `get` last returned has a control character or non-character. Such a topic is not cached. */
+  hasControlCharacter = false
   readonly #keys = new Uint8Array(limits.decodedTopicsMax * KEY_SPACE_BYTES_PER_SLOT)
   #keysEnd = NO_KEY + 1
   readonly #topics = new Array<string>(limits.decodedTopicsMax).fill('')
@@ -39,6 +41,7 @@ export class TopicTable {
     const length = end - start
     if (length === 0 || length >= KEY_BYTES) return this.#decode(bytes, start, end)
     this.fault = undefined
+    this.hasControlCharacter = false
     if (this.#holds(this.#latest, bytes, start, length)) return this.#topics[this.#latest]
     let hash = FNV_OFFSET | 0
     for (let i = start; i < end; i++) hash = Math.imul(hash ^ (bytes[i] as number), FNV_PRIME)
@@ -60,7 +63,7 @@ export class TopicTable {
   }
 
   #rememberIfValid(slot: number, topic: string, key: Uint8Array): void {
-    if (this.fault !== undefined) return
+    if (this.fault !== undefined || this.hasControlCharacter) return
     if (this.#keysEnd + KEY_BYTES > this.#keys.length) {
       this.#slots.fill(NO_KEY)
       this.#keysEnd = NO_KEY + 1
@@ -73,7 +76,8 @@ export class TopicTable {
   }
 
   #decode(bytes: Uint8Array, start: number, end: number): string | undefined {
-    if (!isMqttString(bytes, start, end)) return undefined
+    this.hasControlCharacter = !isMqttString(bytes, start, end, true)
+    if (this.hasControlCharacter && !isMqttString(bytes, start, end)) return undefined
     const topic = start === end ? '' : decodeUtf8(bytes, start, end)
     this.fault = topicNameFault(topic, this.#levelsMax)
     return topic

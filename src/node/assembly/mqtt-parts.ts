@@ -47,6 +47,7 @@ export function assembleMqtt(
     cluster,
     clock,
     index: localIndex,
+    onUsersChanged: () => localIndex.clearMatchCache(),
     queues: () => queues.records.all(),
     nodes: () => [...coordinator.members.map(member => member.nodeId), ...forwarder.peers.offlineNodes],
     isClusterComplete: () =>

@@ -15,6 +15,8 @@ import type {
   StoredSession,
 } from '../../../core/ports/storage/session-journal.ts'
 import { queuedBytes, type Publication } from '../../../core/publication.ts'
+import { isLinkTopic } from '../../mqtt/bridges/link-protocol.ts'
+import { isHiddenDeletion } from '../../mqtt/control-characters.ts'
 import type { MqttServices } from '../../mqtt/mqtt-services.ts'
 import { isDefaultDeadLetters } from '../../../core/queues/dead-letter-queue.ts'
 import { isDelay } from '../../../core/queues/delay-queue.ts'
@@ -380,8 +382,8 @@ export class QueueSession extends Session {
     return declaration === undefined || (!this.#isReplaced && isFor(declaration, publication))
   }
 
-  override mayRead(): boolean {
-    return true
+  override mayRead(topic: string): boolean {
+    return !isLinkTopic(topic)
   }
 
   /** True if the queue has been resized, so that a repeated message may map to a different partition. */
@@ -410,6 +412,7 @@ export class QueueSession extends Session {
       return
     }
     if (topicAckOf(publication.topic) !== undefined || !this.#isForThisPartition(publication)) return
+    if (isHiddenDeletion(publication, this.services.options)) return
     const targeted = parseTarget(publication)
     // A queue's consumer groups also subscribe to its topic, so ignore a transfer that targets a different queue.
     if (targeted !== undefined && targeted.target !== this.#queueName) return

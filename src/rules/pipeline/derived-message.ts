@@ -2,6 +2,7 @@ import { limits as fixedLimits } from '../../../core/limits.ts'
 import type { MessageLimits } from '../../../core/ports/rules.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { withMarkersFor } from '../../mqtt/bridges/loop-marker.ts'
+import { textRefusalOf } from '../../mqtt/control-characters.ts'
 import { PublishEncoder } from '../../mqtt/wire/publish-encoder.ts'
 import { checkTopic } from './template.ts'
 
@@ -27,6 +28,8 @@ export function derive(
     checkTopic(changes.topic, limits.topicLevelsMax, allowsDollar)
     message.properties = withMarkersFor(original, message)
   }
+  const refusal = textRefusalOf(message, limits)
+  if (refusal !== undefined) throw new Error(refusal.detail)
   const byteCount = encoder.measure(message, 5, message.qos)
   if (byteCount <= limits.packetBytesMax) return message
   const isLargeImport = encoder.measure(original, 5, qos) > limits.packetBytesMax
