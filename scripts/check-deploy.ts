@@ -107,7 +107,7 @@ function checkDebian(): void {
   check('promtool check rules', promtool, 'check', 'rules', join(deploy, 'monitoring/alerts.yaml'))
   check('promtool test rules', promtool, 'test', 'rules', join(root, 'test/deploy/alerts.rules-test.yaml'))
   adapted('monitoring/alerts.yaml', {})
-  writeFileSync(join(scratch, 'admin.token'), 'token')
+  writeFileSync(join(scratch, 'viewer.token'), 'token')
   check('promtool check config', promtool, 'check', 'config', adapted('monitoring/prometheus.yaml', {}))
 }
 

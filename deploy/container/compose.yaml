@@ -1,9 +1,9 @@
 # A trial cluster on one machine: three brokers, three etcd members, HAProxy, Prometheus and Grafana.
 #
-#   echo "ADMIN_TOKEN=$(openssl rand -hex 16)" > deploy/container/.env
+#   printf 'ADMIN_TOKEN=%s\nVIEWER_TOKEN=%s\n' $(openssl rand -hex 16) $(openssl rand -hex 16) > deploy/container/.env
 #   docker compose -f deploy/container/compose.yaml up --build
 #
-# The dashboard at http://127.0.0.1:8080 asks for the token in .env.
+# The dashboard at http://127.0.0.1:8080 asks for ADMIN_TOKEN. Prometheus gets VIEWER_TOKEN.
 # MQTT listens on 127.0.0.1:1883, Prometheus on 9090 and Grafana on 3000 (admin, admin). Clients need no password, so all ports are bound
 # to loopback. Read docs/operate/DEPLOY.md before you expose them.
 name: grapevine
@@ -33,6 +33,7 @@ x-node: &node
   configs: [{ source: node, target: /etc/grapevine/node.yaml }]
   environment:
     GRAPEVINE_ADMIN__TOKEN: ${ADMIN_TOKEN:?set it in deploy/container/.env; see the top of compose.yaml}
+    GRAPEVINE_ADMIN__VIEWERS: prometheus=${VIEWER_TOKEN:?set it in deploy/container/.env; see the top of compose.yaml}
   # The nodes must reach each other on the mesh port, and on the ports of promoted replicas.
   expose: ['7883', '7950-7999']
   # A node hands over its clients for up to ten minutes, unless sessions.drainTimeoutMs is set. Closing takes up to 20 s more.
@@ -64,7 +65,7 @@ services:
     configs:
       - { source: prometheus, target: /etc/prometheus/prometheus.yaml }
       - { source: alerts, target: /etc/prometheus/alerts.yaml }
-      - { source: token, target: /etc/prometheus/admin.token }
+      - { source: token, target: /etc/prometheus/viewer.token }
 
   grafana:
     image: grafana/grafana:12.0.0
@@ -81,7 +82,7 @@ configs:
   prometheus: { file: ../monitoring/prometheus.yaml }
   alerts: { file: ../monitoring/alerts.yaml }
   dashboard: { file: ../monitoring/dashboard.json }
-  token: { content: '${ADMIN_TOKEN}' }
+  token: { content: '${VIEWER_TOKEN}' }
   grafana-source:
     content: |
       apiVersion: 1

@@ -2,7 +2,7 @@
 coordination:
   store: etcd
   etcd: { endpoints: ['http://etcd-0:2379', 'http://etcd-1:2379', 'http://etcd-2:2379'] }
-# HAProxy and Prometheus request /ready and /metrics. The token comes from GRAPEVINE_ADMIN__TOKEN.
+# HAProxy and Prometheus request /ready and /metrics. The tokens come from GRAPEVINE_ADMIN__TOKEN and GRAPEVINE_ADMIN__VIEWERS.
 admin: { host: 0.0.0.0 }
 # Offline sessions stay on the node's volume across a restart.
 sessions: { onStop: keep }

@@ -5,8 +5,8 @@ global:
 rule_files: [alerts.yaml]
 scrape_configs:
   - job_name: grapevine
-    # The file contains only an admin token. A viewer token is enough.
-    authorization: { credentials_file: admin.token }
+    # The file contains only a token from admin.viewers.
+    authorization: { credentials_file: viewer.token }
     # With admin.tls, whose certificates must name the targets:
     # scheme: https
     # tls_config: { ca_file: admin-ca.pem }

@@ -79,7 +79,7 @@ describe('Prometheus with the configuration in deploy/, scraping three nodes und
     for (const [index, nodeId] of cluster.nodeIds.entries())
       scraping = scraping.replace(`node-${index}:8080`, `${network.address(nodeId)}:${labPorts.admin}`)
     await writeFile(join(directory, 'prometheus.yaml'), scraping)
-    await writeFile(join(directory, 'admin.token'), TOKEN)
+    await writeFile(join(directory, 'viewer.token'), TOKEN)
     const alerts = await readFile(join(monitoring, 'alerts.yaml'), 'utf8')
     await writeFile(join(directory, 'alerts.yaml'), alerts.replaceAll(/for: \d+[sm]/g, 'for: 1s'))
   }

@@ -64,6 +64,16 @@ describe('deployment', function () {
       assert.equal(new Set(tags).size, 6)
     })
 
+    it('compose.yaml gives Prometheus only a viewer token', async () => {
+      const { services, configs } = parse(await readFile(join(deploy, 'container/compose.yaml'), 'utf8'), {
+        merge: true,
+      }) as { services: Record<string, { environment?: Record<string, string> }>; configs: object }
+      const viewers = services['node-0']?.environment?.['GRAPEVINE_ADMIN__VIEWERS']
+      assert.match(viewers ?? '', /^prometheus=\$\{VIEWER_TOKEN:\?/)
+      assert.partialDeepStrictEqual(configs, { token: { content: '${VIEWER_TOKEN}' } })
+      assert.doesNotMatch(JSON.stringify([configs, services['prometheus']]), /ADMIN_TOKEN/)
+    })
+
     for (const file of ['compose.yaml', 'compose.managed.yaml'])
       it(`${file} publishes the dashboard with a required token, and no port beyond loopback`, async () => {
         const { services } = parse(await readFile(join(deploy, 'container', file), 'utf8'), {
