@@ -90,7 +90,11 @@ function renderList(page: RetainedPageView): string {
 }
 
 function renderMessage(message: WholeRetainedView): string {
-  const text = message.payload ?? '(the nodes that store the payload are unreachable)'
+  const reason =
+    message.withheld === true
+      ? 'the payload requires an operator token'
+      : 'the nodes that store the payload are unreachable'
+  const text = message.payload ?? `(${reason})`
   const lines = message.encoding === 'base64' ? [`base64: ${text}`] : text.split('\n').map(printable)
   return [...messageTable([message]), '', ...lines].join('\n')
 }

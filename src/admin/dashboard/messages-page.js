@@ -86,7 +86,7 @@ function retainedList() {
     const message = await ask(`api/v1/retained/message?${new URLSearchParams({ topic })}`)
     shown.replaceChildren(
       element('h3', {}, 'On ', untrusted(topic)),
-      message.payload === null
+      message.payload === null && message.withheld !== true
         ? element('p', {}, 'The node that stores this large message is not responding.')
         : new PayloadViewer().show(message),
     )

@@ -136,7 +136,7 @@ export function queuesPage(main) {
             ['topic', 'message', '#attempts', ''],
             messages.map(({ topic, attempts, state, deadLetter, ...payload }) => [
               untrusted(topic),
-              payloadCell(payload),
+              payloadCell(payload.withheld === true ? { ...payload, payload: null } : payload),
               attempts,
               deadLetter === undefined
                 ? state.replace('-', ' ')

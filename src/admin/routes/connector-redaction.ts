@@ -7,6 +7,7 @@ import { isPublicPlace, mapUrlValues, REDACTED, type ValueMapper } from '../../.
 import type { ConnectorDefinition } from '../../../core/ports/queues.ts'
 import type { ConnectorPartitionView, ConnectorView } from '../../schemas/admin/connectors.ts'
 import { refuse } from '../admin-error.ts'
+import { withoutPayloadExcerpts } from './payload-excerpts.ts'
 
 interface Definition {
   readonly type: string
@@ -36,11 +37,11 @@ export function redactedView(view: ConnectorView): ConnectorView {
   }
 }
 
-/** For viewers. A response can quote a credential shortened or encoded, where `redactedText` would not find it. */
+/** For viewers. A response can quote a payload, or a credential shortened or encoded, where `redactedText` would not find it. */
 export function withoutResponseBody(partition: ConnectorPartitionView): ConnectorPartitionView {
   const { lastError } = partition
   if (lastError === null) return partition
-  const text = lastError.text.replace(/(?<= with HTTP \d+: ).*/s, REDACTED)
+  const text = withoutPayloadExcerpts(lastError.text.replace(/(?<= with HTTP \d+: ).*/s, REDACTED))
   return { ...partition, lastError: { ...lastError, text } }
 }
 

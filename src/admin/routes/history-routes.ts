@@ -8,14 +8,18 @@ import {
   type ClientHistoryView,
 } from '../../schemas/admin/history.ts'
 import type { AdminApi, NodePorts } from '../admin-api.ts'
+import { withoutPayloadExcerpts } from './payload-excerpts.ts'
 
 export function addHistoryRoutes(api: AdminApi, { history }: NodePorts): void {
   api.serve(historyOps, {
-    here({ clientId }) {
+    here({ clientId }, { caller }) {
       const { nodeId } = api
       const events = history
         .historyOf(clientId)
         .map(({ atMs, event, count }) => ({ atMs, nodeId, ...viewOf(event, count) }))
+        .map(view =>
+          caller?.role === 'operator' ? view : { ...view, detail: withoutPayloadExcerpts(view.detail) },
+        )
       return { clientId, events, unresponsive: [] }
     },
     async show({ clientId }, { ask }) {

@@ -40,10 +40,11 @@ export function addMessageRoutes(api: AdminApi, { routing, messages }: NodePorts
       const page = query.next === undefined ? messages.retained(query) : messages.moreRetained(query.next)
       return page === undefined ? refusePage() : { messages: page.items, next: page.next }
     },
-    async showRetained({ topic }) {
+    async showRetained({ topic }, { caller }) {
       checkTopic('topic', routing.topicFault(topic))
       const { payload, ...message } =
         (await messages.retainedAt(topic)) ?? refuse('RETAINED_UNKNOWN', 'the topic has no retained message')
+      if (caller?.role !== 'operator') return { ...message, payload: null, encoding: 'text', withheld: true }
       const encoding = payload === undefined || isUtf8(payload) ? 'text' : 'base64'
       const text = payload && Buffer.from(payload).toString(encoding === 'text' ? 'utf8' : 'base64')
       return { ...message, payload: text, encoding }

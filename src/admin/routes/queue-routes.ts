@@ -4,7 +4,15 @@ import { queueSchema } from '../../schemas/queue-schema.ts'
 import type { AdminApi, NodePorts } from '../admin-api.ts'
 import { refuse, refuseIssues } from '../admin-error.ts'
 import type { AskMembers } from '../ask-members.ts'
-import { isComplete, messageViewOf, overflowOf, sumOf, unreportedPartitions, viewOf } from './queue-views.ts'
+import {
+  isComplete,
+  messageViewOf,
+  overflowOf,
+  shownTo,
+  sumOf,
+  unreportedPartitions,
+  viewOf,
+} from './queue-views.ts'
 
 const ROUTED_TIMEOUT_MS = 5000
 const POLL_MS = 50
@@ -109,15 +117,16 @@ export function addQueueRoutes(api: AdminApi, { source, queues }: NodePorts): vo
       if (outcome === 'busy' || outcome === 'unknown') fail(outcome)
       return whenRouted(name, ask, 'unknown')
     },
-    messagesHere: ({ name }) => ({
-      messages: queues.look(name, PEEK_MAX)?.map(messageViewOf) ?? fail('unknown'),
+    messagesHere: ({ name }, { caller }) => ({
+      messages: shownTo(caller, queues.look(name, PEEK_MAX)?.map(messageViewOf) ?? fail('unknown')),
     }),
-    async messages({ name }, { ask }) {
+    async messages({ name }, { ask, caller }) {
       const { nodeId, partitions } = (await statusOf(name, ask)) ?? fail('unknown')
       const owners = partitions.map(partition => partition.nodeId)
       const { views } = await ask(queueOps.messagesHere, { name }, owners)
       const messages = views.flatMap(view => view.messages).sort((a, b) => a.position - b.position)
-      return { nodeId, messages: messages.slice(0, PEEK_MAX) }
+      // An owner that runs release 0.7.0 sends payloads to viewers too.
+      return { nodeId, messages: shownTo(caller, messages.slice(0, PEEK_MAX)) }
     },
     async republish({ name }, { ask }) {
       checkChangeable(name)

@@ -4,6 +4,7 @@ import type { QueueDeclaration, QueueMessage } from '../../../core/ports/queues.
 import { partsOf, sumCounters } from '../../../core/queues/queue-partitions.ts'
 import { totals } from '../../schemas/admin/common-schemas.ts'
 import type { QueueLookView, QueuesHereView, QueueView } from '../../schemas/admin/queues.ts'
+import type { Caller } from '../callers.ts'
 
 /** Maximum payload bytes per message in a response. */
 const SHOWN_BYTES = 2000
@@ -121,4 +122,13 @@ export function messageViewOf({ publication, ...rest }: QueueMessage): QueueLook
     encoding,
     payload: encoding === 'text' ? new StringDecoder().write(shown) : shown.toString('base64'),
   }
+}
+
+/** Only operators get payloads. */
+export function shownTo(
+  caller: Caller | undefined,
+  messages: QueueLookView['messages'],
+): QueueLookView['messages'] {
+  if (caller?.role === 'operator') return messages
+  return messages.map(message => ({ ...message, payload: '', encoding: 'text', withheld: true }))
 }

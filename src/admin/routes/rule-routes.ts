@@ -1,4 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises'
+import { REDACTED } from '../../../core/logging/redaction.ts'
 import type {
   RuleCounters,
   RuleDefinition,
@@ -47,9 +48,11 @@ export function addRuleRoutes(api: AdminApi, { routing, rules: control }: NodePo
 
   api.serve(ruleOps, {
     list: (_, { ask }) => viewOf(control.list, ask),
-    here: () => ({
-      members: [{ nodeId: api.nodeId, revision: control.list.revision, rules: control.compiled.counters }],
-    }),
+    here(_, { caller }) {
+      const { counters } = control.compiled
+      const rules = caller?.role === 'operator' ? counters : counters.map(withoutErrorText)
+      return { members: [{ nodeId: api.nodeId, revision: control.list.revision, rules }] }
+    },
     apply: async ({ rules, revision }, { ask }) =>
       whenApplied(await control.apply(parseRules(rules), revision), ask),
     delete: async ({ name }, { ask }) => whenApplied(await control.delete(name), ask),
@@ -62,6 +65,11 @@ export function addRuleRoutes(api: AdminApi, { routing, rules: control }: NodePo
       return compiled.test(sample as RuleSample)
     },
   })
+}
+
+/** For viewers. An evaluation error or a schema violation may quote the payload. */
+function withoutErrorText(counters: RuleCounters): RuleCounters {
+  return { ...counters, lastError: counters.lastError && { ...counters.lastError, text: REDACTED } }
 }
 
 function parseRules(rules: unknown): RuleDefinition[] {

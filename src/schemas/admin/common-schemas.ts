@@ -27,6 +27,11 @@ export const payloadShape = {
   encoding: z.enum(['text', 'base64']).describe('text if the start of the payload is valid UTF-8.'),
 }
 
+export const withheldSchema = z
+  .boolean()
+  .optional()
+  .describe('True if the payload is left out, because the caller is not an operator.')
+
 export type PayloadView = z.output<z.ZodObject<typeof payloadShape>>
 
 /** The fields that all paginated listings have. */

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { fullTopic, localTopic } from '../../../core/directory/tenant-names.ts'
 import { limits } from '../../../core/limits.ts'
-import { dryRunSchema, qosSchema, responderSchema, responseSchema } from './common-schemas.ts'
+import { dryRunSchema, qosSchema, responderSchema, responseSchema, withheldSchema } from './common-schemas.ts'
 import { operation, type TenantMapping } from './operation.ts'
 
 const TOPIC_LENGTH_MAX = 65_535
@@ -54,8 +54,9 @@ const retainedWithPayloadSchema = retainedMessageSchema
     payload: z
       .string()
       .nullable()
-      .describe('Null if the payload is stored only on nodes that are unreachable.'),
+      .describe('Null if the payload is withheld, or stored only on nodes that are unreachable.'),
     encoding: encodingSchema,
+    withheld: withheldSchema,
   })
   .describe('The retained message of a topic.')
 

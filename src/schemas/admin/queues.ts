@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { localClientId, localName } from '../../../core/directory/tenant-names.ts'
 import { queueOptions, queueSchema } from '../queue-schema.ts'
-import { coverageShape, responseSchema } from './common-schemas.ts'
+import { coverageShape, responseSchema, withheldSchema } from './common-schemas.ts'
 import { operation } from './operation.ts'
 
 const declarationSchema = z.object(queueSchema.shape)
@@ -115,8 +115,9 @@ const lookSchema = z
         state: z.enum(['waiting', 'under-way', 'again', 'parked']),
         attempts: z.number().describe('Delivery attempts so far.'),
         bytes: z.number(),
-        payload: z.string().describe('The start of the payload.'),
+        payload: z.string().describe('The start of the payload; empty if it is withheld.'),
         encoding: z.enum(['text', 'base64']),
+        withheld: withheldSchema,
         deadLetter: z
           .object({
             source: z.string().describe('The queue that dead-lettered the message, or webhook/NAME.'),
