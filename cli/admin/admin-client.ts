@@ -1,10 +1,12 @@
 import { json } from 'node:stream/consumers'
 import { GrapevineError } from '../../core/errors.ts'
 import { isObject, isString, objectOf } from '../../core/json-value.ts'
+import { CHALLENGE_HEADER, parseChallenge } from '../../src/admin/token-challenge.ts'
 import { toHttpUrl } from '../../src/config/host-port.ts'
 import { HttpClient, type IncomingResponse } from '../../src/http/http-client.ts'
 import { requestOf, requiredFields, type Operation } from '../../src/schemas/admin/operation.ts'
 import { AdminAccessError, connectionError } from './connection-errors.ts'
+import { localLogin, type Login } from './local-login.ts'
 import { followRedirects } from './redirects.ts'
 
 const TIMEOUT_MS = 5000
@@ -21,13 +23,21 @@ export class AdminClient {
   readonly #ca: string | undefined
   readonly #prefix: string
   #http: HttpClient | undefined
+  #login: Login
 
-  /** `ca` holds the PEM certificates that replace Node's default CAs. */
+  /** Without `token`, it signs in with the generated token of a node on this machine. `ca` holds the PEM certificates that replace Node's default CAs. */
   constructor(url: string, token: string | undefined, ca?: string, prefix = '') {
     this.url = url
-    this.#token = token
+    // A token from a file or a Kubernetes secret often ends with a newline.
+    this.#token = token?.trimEnd() || undefined
     this.#ca = ca
     this.#prefix = prefix
+    this.#login = { url, token: this.#token }
+  }
+
+  /** The credentials of the latest request. */
+  get login(): Login {
+    return this.#login
   }
 
   /** Returns a client, with the same token, whose requests the node at `url` proxies to the member `nodeId`. */
@@ -86,13 +96,27 @@ export class AdminClient {
     return this.#fail(response, await json(response.body).catch(() => undefined))
   }
 
-  #send(operation: Operation, input: object, signal: AbortSignal | undefined): Promise<IncomingResponse> {
+  async #send(
+    operation: Operation,
+    input: object,
+    signal: AbortSignal | undefined,
+  ): Promise<IncomingResponse> {
+    const response = await this.#request(operation, input, signal)
+    const challenge = parseChallenge(response.headers[CHALLENGE_HEADER])
+    // A given token that is refused, such as a tenant's revoked one, must not turn into an operator's.
+    if (response.statusCode !== 401 || challenge === undefined || this.#token !== undefined) return response
+    await response.body.dump()
+    this.#login = (await localLogin(this.url, challenge)) ?? this.#refuseToken()
+    return await this.#request(operation, input, signal)
+  }
+
+  #request(operation: Operation, input: object, signal: AbortSignal | undefined): Promise<IncomingResponse> {
     const { method, url, body } = requestOf(operation, input)
-    // A token from a file or a Kubernetes secret often ends with a newline.
-    const headers = this.#token === undefined ? {} : { authorization: `Bearer ${this.#token.trimEnd()}` }
+    const { url: base, token } = this.#login
+    const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
     this.#http ??= adminHttpClient(new URL(this.url), this.#ca)
     return followRedirects(this.#http, {
-      url: new URL(this.#prefix + url, this.url),
+      url: new URL(this.#prefix + url, base),
       method,
       headers,
       body,
@@ -100,14 +124,21 @@ export class AdminClient {
     })
   }
 
-  #fail({ statusCode }: IncomingResponse, answer: unknown): never {
+  #refuseToken(): never {
+    throw new AdminAccessError(
+      `${this.url} requires a valid admin token; pass --token or set GRAPEVINE_ADMIN__TOKEN`,
+    )
+  }
+
+  #fail({ statusCode, headers }: IncomingResponse, answer: unknown): never {
     const fault = isApiError(answer) ? answer.error : undefined
     if (statusCode === 401 && fault !== undefined && /^the (JWT|cluster has replaced)/.test(fault.message))
       throw new AdminAccessError(`${this.url}: ${fault.message}`)
-    if (statusCode === 401)
+    if (statusCode === 401 && CHALLENGE_HEADER in headers && this.#token !== undefined)
       throw new AdminAccessError(
-        `${this.url} requires a valid admin token; pass --token or set GRAPEVINE_ADMIN__TOKEN`,
+        `${this.url} requires a valid admin token; to use its generated one, run this command as the node's user, without --token and GRAPEVINE_ADMIN__TOKEN`,
       )
+    if (statusCode === 401) this.#refuseToken()
     if (statusCode === 426 && fault !== undefined)
       throw new AdminAccessError(
         `${this.url} serves only HTTPS; use https:// in --admin, and --admin-ca FILE for a private CA`,

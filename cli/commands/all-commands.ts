@@ -15,6 +15,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, Loader>>>> = {
   },
   'Operate the cluster': {
     status: async () => (await import('./admin/status.ts')).statusCommand,
+    dashboard: async () => (await import('./admin/dashboard.ts')).dashboardCommand,
     nodes: async () => (await import('./admin/nodes.ts')).nodesCommand,
     leader: async () => (await import('./admin/leader.ts')).leaderCommand,
     mode: async () => (await import('./admin/mode.ts')).modeCommand,

@@ -1,10 +1,9 @@
 import { lookup } from 'node:dns/promises'
 import { isIPv6, type AddressInfo } from 'node:net'
 import { Server as TlsServer, type SecureContextOptions } from 'node:tls'
-import fastify, { type FastifyInstance, type FastifyRequest } from 'fastify'
+import fastify, { type FastifyInstance } from 'fastify'
 import type { MemberRequests } from '../../core/ports/member-requests.ts'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
-import type { Caller, Callers } from './callers.ts'
 import { addDashboard } from './dashboard-files.ts'
 import { addErrorResponses, clientErrorHandler, errorHandler } from './error-responses.ts'
 import { auditRequests } from './audit-log.ts'
@@ -17,10 +16,10 @@ import { abortRevokedRequests } from './revoked-requests.ts'
 import { schemaErrorFormatter } from './route-schemas.ts'
 import { compilersFactory } from './schema-compilers.ts'
 import { screenConnections, type ProxyHeaderParser } from './screen-connections.ts'
-import { crossSiteFault, isFromAnotherOrigin } from './cross-site-guard.ts'
+import { GeneratedToken } from './generated-token.ts'
+import { guard } from './guard.ts'
 import { addTenantGateway } from './tenant-gateway.ts'
 import { AdminApi } from './admin-api.ts'
-import { AdminError, refuse } from './admin-error.ts'
 import { askMembersAs, type AskMembers } from './ask-members.ts'
 import { ROUTES, type RoutePorts } from './routes.ts'
 
@@ -40,6 +39,8 @@ export interface AdminServerOptions extends Omit<RoutePorts, 'stats' | 'historyB
   readonly host: string
   /** 0 picks a free port. */
   readonly port: number
+  /** The file of the generated token. Without it and without a configured token, every caller is an operator. */
+  readonly tokenFile?: string | undefined
   readonly others: MemberRequests
   readonly members: () => readonly ChartedMember[]
   readonly parseProxyHeader: ProxyHeaderParser
@@ -69,7 +70,7 @@ const JWT_HEADER_BYTES_MAX = 64 * 1024
 
 /** Starts a node's admin server. Rejects with PORT_IN_USE or ADDRESS_UNAVAILABLE. */
 export async function createAdminServer(options: AdminServerOptions): Promise<AdminServer> {
-  const { enabled = true, certificate, workers = [], source, callers } = options
+  const { enabled = true, certificate, workers = [], source, callers, tokenFile } = options
   const headerLimit = callers.verifyJwt === undefined ? {} : { maxHeaderSize: JWT_HEADER_BYTES_MAX }
   const app: FastifyInstance = fastify({
     ...(certificate?.tls
@@ -115,42 +116,18 @@ export async function createAdminServer(options: AdminServerOptions): Promise<Ad
     addDashboard(app)
     await app.ready()
     const ask = askMembersAs({ name: 'node', role: 'viewer', from: '' }, send, source)
-    return { url: enabled && isFirstWorker ? await listen(app, options) : '', ask, close }
+    if (!enabled || !isFirstWorker) return { url: '', ask, close }
+    if (tokenFile !== undefined)
+      callers.generated = await GeneratedToken.open(
+        tokenFile,
+        () => app.addresses() as AddressInfo[],
+        options.logger,
+      )
+    return { url: await listen(app, options), ask, close }
   } catch (error) {
     await close()
     throw listenError(error, options)
   }
-}
-
-/** Authenticates requests, and refuses the browser requests for which `crossSiteFault` returns a reason. */
-function guard(app: FastifyInstance, callers: Callers): void {
-  // Accept only JSON bodies: a browser sends cross-site forms and plain text without a CORS preflight, but not JSON.
-  app.removeContentTypeParser('text/plain')
-  app.addHook('onRequest', async request => {
-    const isMutating = request.method !== 'GET' && request.method !== 'HEAD'
-    const fault = crossSiteFault(request.headers, isMutating, callers.requiresToken)
-    if (fault !== undefined) refuse('FORBIDDEN', fault)
-  })
-  app.decorateRequest('caller', undefined)
-  app.addHook('onRequest', async (request, reply) => {
-    try {
-      request.caller = await authenticate(request, callers)
-    } catch (error) {
-      if (request.routeOptions.config.role === 'none') return
-      if (error instanceof AdminError && error.status === 401) void reply.header('www-authenticate', 'Bearer')
-      throw error
-    }
-  })
-}
-
-async function authenticate({ headers, method, ip }: FastifyRequest, callers: Callers): Promise<Caller> {
-  const caller =
-    (await callers.authenticate(headers.authorization, ip)) ??
-    refuse('UNAUTHORIZED', 'this node requires "Authorization: Bearer <token>" with one of its admin tokens')
-  // A sign-on proxy adds the JWT to every request with its cookie, including those that another site's page has caused.
-  if (caller.subject !== undefined && isFromAnotherOrigin(headers, method))
-    refuse('FORBIDDEN', 'pages of other origins may not use single sign-on; use the dashboard')
-  return caller
 }
 
 /** Returns the base URL. With HTTPS it keeps a configured host name, which clients compare with the certificate. */

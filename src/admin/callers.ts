@@ -3,6 +3,7 @@ import { TENANT_TOKEN_PREFIX, type TenantControl } from '../../core/ports/operat
 import { fullName } from '../../core/directory/tenant-names.ts'
 import type { Claims, JwtVerifier } from '../../core/jwt-claims.ts'
 import { refuse } from './admin-error.ts'
+import type { GeneratedToken } from './generated-token.ts'
 import { jwtIdentity, jwtRole, verifiedClaims, type JwtRules } from './jwt-identity.ts'
 
 /** A viewer has read-only access; an operator can also make changes. */
@@ -10,7 +11,7 @@ export type Role = 'viewer' | 'operator'
 
 /** The authenticated sender of a request. */
 export interface Caller {
-  /** The token's name: `admin.token` for the unnamed token, `loopback` if no token is required. For a JWT, the person's name. */
+  /** The token's name: `admin.token` for the unnamed or generated token, `loopback` if no token is required. For a JWT, the person's name. */
   readonly name: string
   readonly role: Role
   /** Set for a JWT: its claim `sub`. */
@@ -43,6 +44,8 @@ export class Callers {
   verifyJwt: JwtVerifier | undefined
   /** Tells if the cluster has replaced a configured token. Undefined on a standalone node. */
   replacedTokens: { has(token: string): Promise<boolean> } | undefined
+  /** Undefined on a node that started with an operator token, or that is open to everybody. */
+  generated: GeneratedToken | undefined
   readonly #known = new Map<string, Pick<Caller, 'name' | 'role'>>()
   readonly #forwarded = new Map<string, Caller>()
   readonly #tenants: Pick<TenantControl, 'findToken'> | undefined
@@ -62,6 +65,8 @@ export class Callers {
     this.#known.clear()
     for (const { key, name, token } of listTokens(tokens))
       this.#known.set(digest(token), { name, role: key === 'admin.viewers' ? 'viewer' : 'operator' })
+    // A configured operator token replaces the generated one.
+    if (this.#known.values().some(({ role }) => role === 'operator')) this.generated = undefined
     this.#onReplaced?.()
   }
 
@@ -69,9 +74,14 @@ export class Callers {
     this.#onReplaced = listener
   }
 
-  /** False if no token is configured. The admin server then listens on loopback, and every direct caller is an operator. */
-  get requiresToken(): boolean {
+  /** If false, the admin server listens on loopback. */
+  get hasConfiguredToken(): boolean {
     return this.#known.size > 0
+  }
+
+  /** If false, every direct caller is an operator. */
+  get requiresToken(): boolean {
+    return this.hasConfiguredToken || this.generated !== undefined
   }
 
   /** Returns the caller for an `Authorization` header, or undefined for an unknown token. Rejects with an `AdminError` for a replaced token or a refused JWT. */
@@ -111,7 +121,10 @@ export class Callers {
       return token && { ...token, name: fullName(token.tenant, token.name), from }
     }
     if (!this.requiresToken) return { name: 'loopback', role: 'operator', from }
-    const known = given === undefined ? undefined : this.#known.get(digest(given))
+    if (given === undefined) return undefined
+    if (this.generated?.bearerTokens.map(digest).includes(digest(given)) === true)
+      return { name: 'admin.token', role: 'operator', from }
+    const known = this.#known.get(digest(given))
     return known && { ...known, from }
   }
 

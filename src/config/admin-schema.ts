@@ -37,7 +37,8 @@ export const adminSchema = section({
     .regex(/^[\x21-\x7e]*$/, 'expected printable ASCII without spaces')
     .optional()
     .meta({
-      description: 'bearer token required for all routes except /health and the status of /ready',
+      description:
+        'bearer token required for all routes except /health and the status of /ready; without it and admin.operators, a node with access control generates one in its data directory',
       secret: true,
     }),
   operators: adminTokens('GRAPEVINE_ADMIN__OPERATORS').meta({

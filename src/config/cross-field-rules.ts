@@ -309,7 +309,7 @@ function checkAdminTokens({ admin }: NodeConfig, report: ReportFault): void {
     }
 }
 
-function isLoopback(host: string): boolean {
+export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || /^127(\.\d{1,3}){3}$/.test(host)
 }
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createAdminServer, type AdminServer } from '../../src/admin/admin-server.ts'
-import { crossSiteFault } from '../../src/admin/cross-site-guard.ts'
+import { hasForeignHost, isCrossOriginChange } from '../../src/admin/cross-site-guard.ts'
 import { adminOptions, FakeControl, FakeMembers, FakeNode } from './fake-node.ts'
 
 const folder = join(import.meta.dirname, '../../src/admin/dashboard')
@@ -100,38 +100,20 @@ describe('the dashboard', () => {
 })
 
 describe('the cross-site request check', () => {
-  const own = { host: 'localhost:8080', origin: 'http://localhost:8080', 'sec-fetch-site': 'same-origin' }
-
-  it('accepts same-origin requests from the dashboard', () => {
-    assert.equal(crossSiteFault(own, true, false), undefined)
-    assert.equal(
-      crossSiteFault({ ...own, host: '127.0.0.1:8080', origin: 'http://127.0.0.1:8080' }, true, false),
-      undefined,
-    )
-    assert.equal(
-      crossSiteFault({ host: 'broker-0:8080', origin: 'http://broker-0:8080' }, true, true),
-      undefined,
-    )
+  it('accepts same-origin changes from the dashboard', () => {
+    for (const host of ['localhost:8080', '127.0.0.1:8080', 'broker-0:8080'])
+      assert(!isCrossOriginChange({ host, origin: `http://${host}` }, 'POST'), host)
   })
 
-  it("refuses cross-origin mutations, and a browser's non-loopback Host if no token is configured", () => {
-    assert.match(
-      crossSiteFault({ ...own, origin: 'http://other.example' }, true, false) ?? '',
-      /cross-origin requests/,
-    )
-    assert.match(crossSiteFault({ ...own, origin: 'null' }, true, true) ?? '', /cross-origin requests/)
-    const rebound = { host: 'other.example:8080', 'sec-fetch-site': 'same-origin' }
-    assert.match(crossSiteFault(rebound, false, false) ?? '', /must use localhost/)
+  it('refuses cross-origin changes', () => {
+    for (const origin of ['http://other.example', 'http://localhost:8081', 'null'])
+      assert(isCrossOriginChange({ host: 'localhost:8080', origin }, 'POST'), origin)
   })
 
-  it('refuses a non-loopback Host if no token is configured, even if only the user agent identifies a browser', () => {
-    for (const engine of ['AppleWebKit/537.36 (KHTML, like Gecko)', 'Gecko/20100101 Firefox/140.0']) {
-      const rebound = { host: 'other.example:8080', 'user-agent': `Mozilla/5.0 (X11; Linux) ${engine}` }
-      assert.match(crossSiteFault(rebound, false, false) ?? '', /must use localhost/)
-    }
-  })
-
-  it('accepts a non-loopback Host from non-browser clients such as the CLI and scrapers', () => {
-    assert.equal(crossSiteFault({ host: 'broker-0:8080' }, true, false), undefined)
+  it('tells loopback names from others', () => {
+    for (const host of ['localhost', 'a.localhost:8080', '127.0.0.1:8080', '[::1]:8080', undefined])
+      assert(!hasForeignHost({ host }), host)
+    for (const host of ['other.example:8080', 'localhost.example', '127.0.0.1.example', ''])
+      assert(hasForeignHost({ host }), host)
   })
 })

@@ -24,6 +24,7 @@ import { writeDevice } from './stored-device.ts'
 import { MEMBER_HORIZON_MS, writeFormerMember } from './stored-former-member.ts'
 import { writeSharedProperties } from './stored-properties.ts'
 import { RESIZED_QUEUE, writeResizedQueue } from './stored-resize.ts'
+import { adminFetch } from '../support/admin-fetch.ts'
 
 const WORKERS = { a: 2, b: 1, c: 1 }
 type NodeName = keyof typeof WORKERS
@@ -180,7 +181,7 @@ export async function writeStoredCluster(directory: string): Promise<void> {
     await writeSessions(a, storedSessions.a)
     await writeSessions(b, storedSessions.b)
     for (const [name, { options }] of Object.entries(storedQueues)) {
-      const response = await fetch(`${a.adminUrl}/api/v1/queues/${name}`, {
+      const response = await adminFetch(`${a.adminUrl}/api/v1/queues/${name}`, {
         method: 'PUT',
         headers: { 'content-type': 'application/json' },
         body: JSON.stringify(options),

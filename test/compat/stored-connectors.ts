@@ -9,6 +9,7 @@ import type { ConnectorView } from '../../src/schemas/admin/connectors.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { eventually } from '../support/polling.ts'
 import type { BrokerProcess } from '../support/broker-process.ts'
+import { adminFetch } from '../support/admin-fetch.ts'
 
 /** Neither connector ever dials its address, because its secret file does not exist. Both therefore keep their backlog. */
 const definitions = {
@@ -96,6 +97,6 @@ export function apply(node: BrokerProcess, name: string, definition: object): Pr
 
 async function send({ adminUrl }: BrokerProcess, method: string, path: string, body: object): Promise<void> {
   const headers = { 'content-type': 'application/json' }
-  const response = await fetch(adminUrl + path, { method, headers, body: JSON.stringify(body) })
+  const response = await adminFetch(adminUrl + path, { method, headers, body: JSON.stringify(body) })
   assert.equal(response.status, 200, await response.text())
 }

@@ -6,6 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { configSchema } from '../../src/config/schema.ts'
 import { createNode } from '../../src/node/wiring/create-node.ts'
 import { silentLogger } from '../support/silent-logger.ts'
+import { adminFetch } from '../support/admin-fetch.ts'
 
 const WAIT_MS = 200_000
 const POLL_MS = 100
@@ -65,7 +66,7 @@ export class ConnectorNode {
   }
 
   async apply(name: string, keys: object): Promise<void> {
-    const response = await fetch(`${this.node.adminUrl}/api/v1/connectors/${name}`, {
+    const response = await adminFetch(`${this.node.adminUrl}/api/v1/connectors/${name}`, {
       method: 'PUT',
       headers: { 'content-type': 'application/json' },
       body: JSON.stringify({ definition: { name, deadLetters: 'rejected', ...keys } }),
@@ -87,7 +88,7 @@ export class ConnectorNode {
   ): Promise<ConnectorView> {
     for (const endMs = Date.now() + WAIT_MS; ; await pause(POLL_MS)) {
       const view = (await (
-        await fetch(`${this.node.adminUrl}/api/v1/connectors/${name}`)
+        await adminFetch(`${this.node.adminUrl}/api/v1/connectors/${name}`)
       ).json()) as ConnectorView
       if (await isReached(view)) return view
       if (Date.now() > endMs)

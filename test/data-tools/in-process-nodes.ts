@@ -7,6 +7,7 @@ import type { GrapevineNode } from '../../src/node/grapevine-node.ts'
 import { createNode } from '../../src/node/wiring/create-node.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 import type { NodeAddress } from './sample-data.ts'
+import { adminFetch } from '../support/admin-fetch.ts'
 
 export interface StartedNode extends NodeAddress {
   stop(): Promise<void>
@@ -64,7 +65,7 @@ export function inProcessNodes() {
 
   /** Downloads a backup, and returns the path of the file. */
   async function backUp({ adminUrl }: NodeAddress): Promise<string> {
-    const response = await fetch(`${adminUrl}/api/v1/backup`, { method: 'POST' })
+    const response = await adminFetch(`${adminUrl}/api/v1/backup`, { method: 'POST' })
     if (!response.ok) throw new Error(await response.text())
     const file = path(`${randomUUID()}.backup`)
     await writeFile(file, await response.bytes())

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { RawClient } from '../support/raw-client.ts'
 import { eventually } from '../support/polling.ts'
+import { adminFetch } from '../support/admin-fetch.ts'
 
 export interface NodeAddress {
   readonly mqttPort: number
@@ -24,7 +25,7 @@ export async function adminRequest(
   body?: object,
 ): Promise<unknown> {
   const json = body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
-  const response = await fetch(`${adminUrl}/api/v1/${path}`, { method, ...json })
+  const response = await adminFetch(`${adminUrl}/api/v1/${path}`, { method, ...json })
   const text = await response.text()
   assert(response.ok, text)
   return JSON.parse(text)

@@ -30,7 +30,7 @@ async function inBrowser({ adminUrl }: BrokerProcess, use: (page: Page) => Promi
   })
   try {
     const page = await browser.newPage({ viewport: { width: 390, height: 900 } })
-    await page.goto(adminUrl)
+    await page.goto((await runCli(['dashboard', '--admin', adminUrl])).stdout.trim())
     await use(page)
   } finally {
     await browser.close()

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import type { IConnectPacket } from 'mqtt-packet'
 import type { NodeAddress } from '../data-tools/sample-data.ts'
 import { RawClient } from '../support/raw-client.ts'
+import { adminFetch } from '../support/admin-fetch.ts'
 
 export const PASSWORD = 'correct horse'
 export const PERSISTENT = { clean: false, properties: { sessionExpiryInterval: 3600 } }
@@ -19,7 +20,7 @@ export async function api(
   path: string,
   body?: object,
 ): Promise<Response> {
-  const response = await fetch(`${adminUrl}/api/v1/${path}`, {
+  const response = await adminFetch(`${adminUrl}/api/v1/${path}`, {
     method,
     ...(body && { body: JSON.stringify(body), headers: { 'content-type': 'application/json' } }),
   })

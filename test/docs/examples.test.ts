@@ -22,6 +22,7 @@ import { Authority, type Issued } from '../support/authority.ts'
 import { InfluxServer } from '../support/influx-server.ts'
 import { Mosquitto } from '../support/mosquitto.ts'
 import { EXAMPLES, KAFKA_EXAMPLES, type Example } from './page-examples.ts'
+import { adminFetch } from '../support/admin-fetch.ts'
 
 const BURST = 200
 const TEMPERATURES = [...Array(BURST).keys()]
@@ -134,7 +135,7 @@ describe('the examples of rules, expressions and connectors', function () {
       rules: rules.map((rule, at) => ({ name: `r${at}`, filters: ['in/#'], ...rule })),
     })
     const headers = { 'content-type': 'application/json' }
-    const response = await fetch(`${node.node.adminUrl}/api/v1/rules`, { method: 'PUT', headers, body })
+    const response = await adminFetch(`${node.node.adminUrl}/api/v1/rules`, { method: 'PUT', headers, body })
     assert.ok(response.ok, await response.text())
   }
 

@@ -6,6 +6,7 @@ import { freePorts } from '../../bench/peers/free-ports.ts'
 import { nodeLossCluster, connected } from './node-loss-cluster.ts'
 import { polling } from '../support/polling.ts'
 import type { BrokerProcess } from '../support/broker-process.ts'
+import { adminFetch } from '../support/admin-fetch.ts'
 
 const SESSIONS = 5
 /** Long enough that a busy machine causes no failover. */
@@ -38,7 +39,7 @@ describe('The process of a promoted replica', function () {
     }
     await until(async () => (await brokers.get('a')?.metric('grapevine_replica_in_sync')) === 1)
     const host = brokers.get('b')!
-    const drain = await fetch(`${host.adminUrl}/api/v1/drain`, {
+    const drain = await adminFetch(`${host.adminUrl}/api/v1/drain`, {
       method: 'POST',
       headers: { 'content-type': 'application/json' },
       body: JSON.stringify({ force: true }),
@@ -87,7 +88,7 @@ describe('The process of a promoted replica', function () {
         await client.endAsync()
         // The host suspects only a node that has published where its replica is.
         await until(async () =>
-          /"at":"b"/.test(await (await fetch(`${host.adminUrl}/cluster/status`)).text()),
+          /"at":"b"/.test(await (await adminFetch(`${host.adminUrl}/cluster/status`)).text()),
         )
         await until(async () => (await brokers.get('a')?.metric('grapevine_replica_in_sync')) === 1)
       }
@@ -159,7 +160,7 @@ describe('The process of a promoted replica', function () {
     await publishBoth()
     await until(() => host.output.includes('"failover.complete"'))
     await publishBoth()
-    const session = await fetch(`${host.adminUrl}/api/v1/sessions/sensor`)
+    const session = await adminFetch(`${host.adminUrl}/api/v1/sessions/sensor`)
     assert.match(await session.text(), /"queued":2\b/)
   })
 
@@ -180,7 +181,11 @@ describe('The process of a promoted replica', function () {
   it('follows the log level of its host', async () => {
     const host = await holdFailoverOpen()
     const headers = { 'content-type': 'application/json' }
-    await fetch(`${host.adminUrl}/api/v1/log-level`, { method: 'POST', headers, body: '{"level":"debug"}' })
+    await adminFetch(`${host.adminUrl}/api/v1/log-level`, {
+      method: 'POST',
+      headers,
+      body: '{"level":"debug"}',
+    })
     // The replica closes its links at the end of the failover, which it logs at this level.
     await boot('c', LEASE)
     await until(() => /"level":"debug".*"standsInFor":"a"/.test(host.output))

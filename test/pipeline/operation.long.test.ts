@@ -12,6 +12,7 @@ import { until } from '../support/polling.ts'
 import { startPrivateEtcd } from '../support/private-etcd.ts'
 import { codeBlock } from './code-block.ts'
 import { BrokerProcess, type ExtraConfig } from '../support/broker-process.ts'
+import { adminFetch } from '../support/admin-fetch.ts'
 
 const HOOKS = `export default {
   authenticate: () => true,
@@ -49,7 +50,7 @@ describe('rules and hooks in broker processes', function () {
     return packets
   }
   const rulesOf = async ({ adminUrl }: BrokerProcess) =>
-    (await (await fetch(`${adminUrl}/api/v1/rules`)).json()) as RulesView
+    (await (await adminFetch(`${adminUrl}/api/v1/rules`)).json()) as RulesView
   const cli = async (...args: string[]): Promise<string> => {
     const { code, stdout, stderr } = await spawnCli(args)
     assert.equal(code, 0, stderr)

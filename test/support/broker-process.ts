@@ -7,6 +7,7 @@ import { stringify } from 'yaml'
 import { collectingNodeArgs } from '../../bench/peers/launch.ts'
 import { cleanEnvironment, grapevine } from '../cli/run-cli.ts'
 import { polling } from './polling.ts'
+import { adminFetch } from './admin-fetch.ts'
 
 const OUTPUT_LINES_MAX = 200
 const START_TIMEOUT_MS = 180_000
@@ -194,7 +195,7 @@ export class BrokerProcess {
   }
 
   async ask<T>(path: string): Promise<T> {
-    return (await (await fetch(this.adminUrl + path)).json()) as T
+    return (await (await adminFetch(this.adminUrl + path)).json()) as T
   }
 
   /** Returns one value from `/metrics`. */

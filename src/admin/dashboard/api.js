@@ -13,6 +13,21 @@ let mayReload = false
 /** The open token prompt, shared by all waiting requests. @type {Promise<void> | undefined} */
 let asking
 
+/** Takes the token from a link that `grapevine dashboard` has printed, and removes it from the address bar. */
+export function acceptLoginLink() {
+  const token = new URLSearchParams(location.hash.slice(1)).get('token')
+  if (token === null) return false
+  storeToken(token)
+  history.replaceState(null, '', '#/')
+  return true
+}
+
+/** @param {string} token */
+function storeToken(token) {
+  // A header cannot carry other characters, and no valid token has them.
+  sessionStorage.setItem(KEY, token.trim().replace(/[^\x20-\x7e]/g, ' ?'))
+}
+
 /** @param {string} reason Why the token that was entered before cannot be used; empty if there was none. */
 async function askForToken(reason) {
   const dialog = /** @type {HTMLDialogElement} */ (document.getElementById('token-dialog'))
@@ -22,8 +37,7 @@ async function askForToken(reason) {
   input.value = ''
   dialog.showModal()
   await new Promise(resolve => dialog.addEventListener('close', resolve, { once: true }))
-  // A header cannot carry other characters, and no valid token has them.
-  sessionStorage.setItem(KEY, input.value.trim().replace(/[^\x20-\x7e]/g, ' ?'))
+  storeToken(input.value)
   asking = undefined
 }
 

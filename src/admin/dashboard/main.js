@@ -1,7 +1,7 @@
 // @ts-check
 /** @import { NodeStatusView } from '../../schemas/admin/status.ts' */
 /** @import { Page } from './page.js' */
-import { ask } from './api.js'
+import { acceptLoginLink, ask } from './api.js'
 import { loadRole } from './caller.js'
 import { clientPage } from './client-page.js'
 import { clientsPage } from './clients-page.js'
@@ -88,6 +88,8 @@ async function follow() {
 }
 
 addEventListener('hashchange', () => {
+  // A link that is opened in a tab with the dashboard does not load the page again.
+  if (acceptLoginLink()) return location.reload()
   if (page === undefined) return
   open()
   main.focus()
@@ -98,4 +100,5 @@ addEventListener('unhandledrejection', event => {
   refusal.textContent = event.reason instanceof Error ? event.reason.message : String(event.reason)
 })
 addEventListener('click', () => refusal.replaceChildren(), { capture: true })
+acceptLoginLink()
 void follow()

@@ -29,6 +29,7 @@ import { STALLED_CLOSE_MS } from '../broker-node.ts'
 import type { GrapevineNode } from '../grapevine-node.ts'
 import { runningNode } from '../running-node.ts'
 import { AdminCertificate } from './admin-certificate.ts'
+import { adminTokenFile } from './admin-token-file.ts'
 import { CertificateMonitor } from './certificate-monitor.ts'
 import { CERTIFICATE_POLL_MS, CertificateWatcher } from './certificate-watcher.ts'
 import { Closers } from './closers.ts'
@@ -222,7 +223,7 @@ async function openAdmin(
     'reload' | 'callers' | 'users' | 'warnings' | 'tlsListeners' | 'certificate'
   >,
 ): Promise<AdminServer> {
-  const { config, components, ports, closers } = startup
+  const { config, components, ports, closers, hooks } = startup
   const { worker, siblings } = components
   const { clock, logger } = ports
   const backup = new NodeBackup({ config, member: nodeId, disk, scrubber, coordinationStore, clock, logger })
@@ -232,6 +233,7 @@ async function openAdmin(
   const admin = await createAdminServer({
     ...config.admin,
     ...parts,
+    tokenFile: adminTokenFile(config, hooks.access),
     recovery: {
       backup: pauseMs => backup.take(pauseMs),
       fence: () => fenceEarlierIncarnations(coordinationStore, coordinationKeys(config.node.cluster)),

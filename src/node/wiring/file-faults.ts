@@ -12,6 +12,7 @@ import { compileRules } from '../../rules/pipeline/rule-set.ts'
 import { systemPorts } from '../../system/system-ports.ts'
 import { AdminCertificate } from './admin-certificate.ts'
 import { loadAdminJwtVerifier } from './admin-jwt.ts'
+import { adminTokenFile } from './admin-token-file.ts'
 import { warnIfUnrestricted } from './auth-warnings.ts'
 import { tlsOptions } from './listener-options.ts'
 import { loadAccess } from './load-access.ts'
@@ -49,6 +50,12 @@ export async function fileFaults(config: NodeConfig, logger: Logger): Promise<st
     NodeHooks.load(config, ports).then(async hooks => {
       await loadAccess(config, ports, hooks.access)
       if (hooks.access.authorize === undefined) warnIfUnrestricted(config, logger)
+      const file = adminTokenFile(config, hooks.access)
+      if (file !== undefined)
+        logger.info(
+          "the admin API requires the token that the node generates in this file; run commands as the node's user, and let scripts send it as a bearer token, or set admin.token",
+          { event: 'admin.token-generated', file },
+        )
     }),
   )
   uses.push(AdminCertificate.load(config, ports), loadAdminJwtVerifier(config, ports))

@@ -202,7 +202,7 @@ const callerSchema = responseSchema('The caller.', {
   name: z
     .string()
     .describe(
-      'Name of the token: admin.token for the unnamed token, loopback if no token is required. For a JWT, the name in it.',
+      'Name of the token: admin.token for the unnamed or generated token, loopback if no token is required. For a JWT, the name in it.',
     ),
   role: z.enum(['viewer', 'operator']).describe('A viewer has read-only access.'),
   subject: z.string().optional().describe('The claim sub, if the caller sent a JWT.'),

@@ -12,6 +12,7 @@ import { silentLogger } from '../../support/silent-logger.ts'
 import { ConnectorNode } from '../connector-node.ts'
 import { startKafka } from './kafka-records.ts'
 import { BrokerProcess } from '../../support/broker-process.ts'
+import { adminFetch } from '../../support/admin-fetch.ts'
 
 describe('Kafka source, as its topic changes or a record fails,', function () {
   this.timeout(600_000)
@@ -52,7 +53,8 @@ describe('Kafka source, as its topic changes or a record fails,', function () {
       const [group] = await admin.listConsumerGroupOffsets({ groups: [topic] })
       return group?.topics[0]?.partitions[0]?.committedOffset === offset
     })
-  const stopSource = () => fetch(`${node.node.adminUrl}/api/v1/connectors/${topic}`, { method: 'DELETE' })
+  const stopSource = () =>
+    adminFetch(`${node.node.adminUrl}/api/v1/connectors/${topic}`, { method: 'DELETE' })
 
   async function startSource(keys = {}): Promise<void> {
     await node.apply(topic, { ...source(), deadLetters: undefined, ...keys })
@@ -235,7 +237,7 @@ describe('Kafka source, as its topic changes or a record fails,', function () {
       const broker = await BrokerProcess.start(directory, { connectors }, ['--max-old-space-size=192'])
       try {
         const status = async () =>
-          (await (await fetch(`${broker.adminUrl}/api/v1/connectors/${topic}`)).json()) as {
+          (await (await adminFetch(`${broker.adminUrl}/api/v1/connectors/${topic}`)).json()) as {
             imported?: number
           }
         await until(async () => ((await status()).imported ?? 0) >= 15_000)

@@ -10,6 +10,7 @@ import { assertArrived, ConnectorNode, numbered } from '../connector-node.ts'
 import { startKafka } from './kafka-records.ts'
 import { polling } from '../../support/polling.ts'
 import { BrokerProcess } from '../../support/broker-process.ts'
+import { adminFetch } from '../../support/admin-fetch.ts'
 
 const { until } = polling({ intervalMs: 20 })
 
@@ -107,8 +108,11 @@ describe('Kafka source', function () {
       await connect().subscribeAsync('orders/#', { qos: 1 })
       await until(
         async () =>
-          ((await (await fetch(`${broker.adminUrl}/api/v1/connectors/orders`)).json()) as { state?: string })
-            .state === 'connected',
+          (
+            (await (await adminFetch(`${broker.adminUrl}/api/v1/connectors/orders`)).json()) as {
+              state?: string
+            }
+          ).state === 'connected',
       )
       await broker.kill()
       const messages = numbered('orders', 10_000, 16)
