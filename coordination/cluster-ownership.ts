@@ -132,6 +132,10 @@ export class ClusterOwnership implements SessionOwnership {
     return this.claims.boundUser(clientId)
   }
 
+  bind(clientId: ClientId, token: FencingToken, user: string): Promise<boolean> {
+    return this.claims.bind(clientId, token, user)
+  }
+
   release(clientId: ClientId, token: FencingToken): void {
     this.claims.release(clientId, token)
   }

@@ -29,6 +29,8 @@ export const capabilities = {
   uncappedExpiry: { protocolLevel: 5 },
   /** The member handles PROBE, STALLED and DISCARD frames (PROTOCOL 5.11). */
   qos0Order: { protocolLevel: 5 },
+  /** As a session's owner, the member checks the user that a request names (PROTOCOL 5.12). */
+  userChecks: { protocolLevel: 5 },
 } satisfies Record<string, Requirement>
 
 export type Capability = keyof typeof capabilities

@@ -2,6 +2,7 @@ import { NEVER_EXPIRES } from '../../core/limits.ts'
 import { counted } from '../../core/plural.ts'
 import type {
   LocalSessionView,
+  ReleasedView,
   RemovedView,
   SessionContentsView,
   SessionDetailsView,
@@ -84,6 +85,10 @@ export function renderRemoval(view: RemovedView, filter: string | undefined): st
   return filter === undefined
     ? `${dryRun ? 'would delete' : 'deleted'} the session of ${client} with ${counted(subscriptions, 'subscription')} and ${counted(queued, 'queued message')}`
     : `${dryRun ? 'would unsubscribe' : 'unsubscribed'} ${client} from ${printableName(filter)}; MQTT does not tell the client`
+}
+
+export function renderRelease({ nodeId, clientId, connected }: ReleasedView): string {
+  return `released ${printableName(clientId)} (${connected ? 'connected' : 'offline'}, on ${nodeId}); the next user to connect with it gets the session`
 }
 
 export function renderSubscribed(view: SubscribedView): string {

@@ -10,6 +10,7 @@ import type { ClientId, FencingToken, Incarnation, NodeId } from '../../core/ids
 import type { CoordinationTransaction } from '../../core/ports/coordination-store.ts'
 import type { ClaimAnswer, ClaimRefusal, ClaimRequest } from '../../core/ports/session-ownership.ts'
 import { Backoff, pause } from '../../core/backoff.ts'
+import { isBoundToAnotherUser, RELEASED, type UserCheck, type UserVerdict } from '../../core/user-binding.ts'
 import type { BatchedOutcome, ClaimBatcher } from './claim-batcher.ts'
 import type { ClaimPolicy } from './claim-policy.ts'
 import { observationReads, toObservation, UNSEEN, type RecordObservation } from './record-observation.ts'
@@ -60,6 +61,10 @@ export interface ContestContext extends Pick<CoordinationContext, 'clock' | 'ran
   isStaged(clientId: ClientId): boolean
   /** True if the session is frozen under `token`. */
   isLeaving(clientId: ClientId, token: FencingToken): boolean
+  /** See `SessionHolder.judgeUser`. */
+  judgeUser(clientId: ClientId, check: UserCheck): UserVerdict | undefined
+  /** True if the member checks the user of a request for one of its sessions. */
+  checksUsers(nodeId: NodeId): boolean
   /** Asks a live owner to consent to the takeover. */
   readonly ask: TransferClaimant['ask']
 }
@@ -139,9 +144,17 @@ export class ClaimContest {
     }
   }
 
-  /** The tag of the user that a successful claim binds the session to. */
+  /** The binding after a successful claim. A session that may be resumed and has no user yet is bound later, by its login. */
   get user(): string | undefined {
-    return this.#request.keepsUser === true ? this.#observation.owner?.user : this.#request.user
+    const { user, keepsUser, cleanStart } = this.#request
+    const { owner } = this.#observation
+    const isOpen = owner !== undefined && !cleanStart && (owner.user ?? RELEASED) === RELEASED
+    return keepsUser === true || isOpen ? owner?.user : user
+  }
+
+  get #userCheck(): UserCheck | undefined {
+    const { user } = this.#request
+    return user === undefined ? undefined : { user, boundTo: this.#observation.owner?.user }
   }
 
   get isAbandoned(): boolean {
@@ -197,12 +210,18 @@ export class ClaimContest {
     return holder === undefined ? this.#takeFromDead(owner) : this.#takeFromLiveOwner(holder, owner)
   }
 
-  /** A record can outlive its session, and then binds nobody. */
+  /** The record decides only if the session's owner cannot. A record can outlive its session, and then binds nobody. */
   #belongsToAnotherUser(owner: StoredOwnership): boolean {
-    const { clientId, user } = this.#request
-    if (user === undefined || owner.user === undefined || owner.user === user) return false
-    if (owner.node === this.#context.nodeId) return this.#context.hasState(clientId)
+    const { clientId } = this.#request
+    const check = this.#userCheck
+    if (check === undefined) return false
+    const isOwn = owner.node === this.#context.nodeId
+    const verdict = isOwn ? this.#context.judgeUser(clientId, check) : undefined
+    if (verdict !== undefined) return verdict === 'refuse'
+    if (!isBoundToAnotherUser(check)) return false
+    if (isOwn) return this.#context.hasState(clientId)
     const holder = this.#holderOf(owner)
+    if (holder !== undefined && this.#context.checksUsers(holder.nodeId)) return this.#isStillStaged()
     if (owner.expiry === 0) return holder?.incarnation === owner.incarnation
     if (holder !== undefined || !this.#observation.isOwnerKnown) return true
     return this.#judgeDead(owner) !== 'nothing-held'
@@ -265,7 +284,8 @@ export class ClaimContest {
     this.#askedAtMs ??= this.#context.clock.now()
     if (this.#request.offeredBy === undefined) this.#context.batcher.noteTakeover()
     else this.#context.batcher.noteOffer()
-    const answer = await this.#context.ask(holder, this.#request, owner.token, CONSENT_MS)
+    const answer = await this.#context.ask(holder, this.#request, owner.token, CONSENT_MS, this.#userCheck)
+    if (answer === 'bound') return answer
     if (answer === 'consent') return this.#swap('consented', holder.incarnation)
     if (this.isAbandoned) return 'contended'
     return answer === 'retry' ? this.#rereadAndRefuse('contended') : this.#onUnreachable(holder.nodeId)
@@ -409,6 +429,8 @@ export class ClaimContest {
       return { resumableToken: undefined, isTransferred, consentedAt: this.#observation.modRevision }
     }
     if (owner === undefined || kind !== 'own') return NO_GAIN
+    const check = this.#userCheck
+    if (check && this.#context.judgeUser(this.#request.clientId, check) === 'replace') return NO_GAIN
     const own = { resumableToken: owner.token, isTransferred: false }
     const earlier = this.unsettled.get(owner.nonce) ?? own
     // A freeze adopts the record's token, so the session no longer has the one that an unsettled swap replaced.

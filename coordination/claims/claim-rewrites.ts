@@ -91,8 +91,8 @@ export class ClaimRewrites {
     return new Promise(resolve => change.waiting.push(resolve))
   }
 
-  /** Binds the session to a user. Resolves like `putExpiry`. */
-  putUser(clientId: ClientId, owned: OwnedRecord, user: string): Promise<boolean> {
+  /** Sets the session's binding. Resolves like `putExpiry`. */
+  putUser(clientId: ClientId, owned: OwnedRecord, user: string | undefined): Promise<boolean> {
     const change = this.#changeOf(clientId, owned)
     if (change === undefined) return Promise.resolve(false)
     owned.user = user

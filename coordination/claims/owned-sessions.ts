@@ -26,7 +26,7 @@ export interface OwnedRecord {
   hasWill: boolean
   /** Bytes that the stored or in-flight will counts against the will budget. */
   willBytes: number
-  /** The tag of the user that the session is bound to, if any. */
+  /** The session's binding; see core/user-binding.ts. */
   user?: string | undefined
   /** The dead node that the session was taken from without a failover, if any. Its disk may have an unpublished will. */
   takenFrom?: NodeId

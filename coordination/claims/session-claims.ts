@@ -3,6 +3,7 @@
  *
  * It also updates stored expiry intervals. `SessionHolder` holds the sessions, and `OwnedSessions` tracks what this node owns.
  */
+import { supports } from '../../core/capabilities.ts'
 import {
   compareTokens,
   type ClientId,
@@ -121,6 +122,9 @@ export class SessionClaims {
         return member?.promotedReplica !== undefined || member?.state === 'joining'
       },
       awaitLink: (node, withinMs) => unlinked(node) && this.#linkWaits.of(node, withinMs),
+      judgeUser: (clientId, check) => this.#held.judgeUser?.(clientId, check),
+      checksUsers: node =>
+        membership.withPending().some(member => member.nodeId === node && supports(member, 'userChecks')),
       isHeld: clientId => this.#held.isUnclaimed(clientId),
       hasState: clientId => this.#held.expiryOf(clientId) !== undefined || context.isStaged(clientId),
       isActive: () => presence.isActive(),
@@ -245,6 +249,13 @@ export class SessionClaims {
   /** Implements `SessionOwnership.boundUser`. */
   boundUser(clientId: ClientId): string | undefined {
     return this.#owned.get(clientId)?.user
+  }
+
+  /** Implements `SessionOwnership.bind`. */
+  bind(clientId: ClientId, token: FencingToken, user: string): Promise<boolean> {
+    const owned = this.#owned.under(clientId, token)
+    if (owned === undefined) return Promise.resolve(false)
+    return this.#rewrites.putUser(clientId, owned, user === '' ? undefined : user)
   }
 
   /** Implements `SessionOwnership.setExpiry`. */
@@ -375,17 +386,16 @@ export class SessionClaims {
     )
   }
 
-  /** Claims a session this node already owns: only its user, will and expiry interval may need writing. */
+  /** Claims a session this node already owns: only its will and expiry interval may need writing. */
   async #claimOwned(
     { clientId, will, expiryIntervalSeconds, user }: ClaimRequest,
     owned: OwnedRecord,
   ): Promise<ClaimAnswer> {
     const { token } = owned
     const { generation } = this.#context.presence
-    if (user !== undefined && user !== owned.user) {
-      if (owned.user !== undefined) return this.#refused('bound')
-      if (!(await this.#rewrites.putUser(clientId, owned, user))) return this.#refused('unavailable')
-    }
+    const verdict =
+      user === undefined ? 'allow' : this.#held.judgeUser?.(clientId, { user, boundTo: owned.user })
+    if (verdict === 'refuse') return this.#refused('bound')
     const isExpiryKept = this.#changeExpiry(clientId, owned, expiryIntervalSeconds)
     const isWillKept = await this.wills.set(clientId, token, will)
     const isKept = (await isExpiryKept) && isWillKept
@@ -393,7 +403,8 @@ export class SessionClaims {
     // Refuse if the lease was lost meanwhile: the leader may already have published this will and deleted it from the store.
     if (will !== undefined && this.#context.presence.generation !== generation)
       return this.#refused('suspended')
-    return { status: 'claimed', token, resumableToken: token, isTransferred: false }
+    const resumableToken = verdict === 'replace' ? undefined : token
+    return { status: 'claimed', token, resumableToken, isTransferred: false }
   }
 
   /**
@@ -426,7 +437,7 @@ export class SessionClaims {
       hasWill,
       willBytes,
     }
-    if (user !== undefined) owned.user = user
+    if (user) owned.user = user
     if (takenFrom !== undefined) owned.takenFrom = takenFrom
     this.#owned.add(clientId, owned)
     this.#unsettled.delete(clientId)

@@ -1,15 +1,18 @@
 import type { FencingToken, Incarnation, NodeId } from '../../core/ids.ts'
-import { isCount, oneOf } from '../../core/json-value.ts'
+import { isCount, oneOf, type Fields } from '../../core/json-value.ts'
 import type {
   CoordinationEntry,
   CoordinationOperation,
   CoordinationOperationResult,
 } from '../../core/ports/coordination-store.ts'
+import { LISTED_MARK, RELEASED, withoutMark } from '../../core/user-binding.ts'
 import { entryOf } from '../store/store-calls.ts'
 import { parseRecord } from './json-record.ts'
 
 const ORIGINS = ['new', 'reconnect', 'moved', 'clean', 'owner-lost', 'reclaimed'] as const
 const isOrigin = oneOf(...ORIGINS)
+/** The tag that release 0.7.0 and earlier store for anonymous clients. It binds nobody. */
+const ANONYMOUS_TAG = '47DEQpj8HBQ'
 
 /**
  * How the owner acquired the session. `new`: it had no owner. `reconnect`: the same node already owned it.
@@ -42,7 +45,7 @@ export interface OwnershipRecord {
   readonly from?: NodeId | undefined
   /** Wall clock ms at which the token was issued or the record was reclaimed, even if the owner did not change. */
   readonly sinceMs: number
-  /** The tag of the user that the session is bound to (`auth.bindClientIds`). If absent, any user may claim the session. */
+  /** The session's binding; see core/user-binding.ts. */
   readonly user?: string | undefined
 }
 
@@ -53,9 +56,33 @@ export interface StoredOwnership extends OwnershipRecord {
 
 export function encodeOwnership(record: OwnershipRecord): Uint8Array {
   const { node, incarnation, epoch, tokenRevision, nonce, expiry, how, from, sinceMs, user } = record
-  const fields = { node, incarnation, epoch, tokenRevision, nonce, expiry, how, from, sinceMs, user }
+  const fields = {
+    node,
+    incarnation,
+    epoch,
+    tokenRevision,
+    nonce,
+    expiry,
+    how,
+    from,
+    sinceMs,
+    ...encodeBinding(user),
+  }
   // Uses Node's buffer pool, since most encoded records are short-lived.
   return Buffer.from(JSON.stringify(fields))
+}
+
+/** Members of release 0.7.0 compare `user` as a whole, so the rest of the binding has its own fields. */
+function encodeBinding(user = ''): Fields | undefined {
+  if (user === '') return undefined
+  if (user === RELEASED) return { released: true }
+  return user.endsWith(LISTED_MARK) ? { user: withoutMark(user), listed: true } : { user }
+}
+
+function decodeBinding({ user, listed, released }: Fields): string | undefined {
+  if (released === true) return RELEASED
+  if (typeof user !== 'string' || user === ANONYMOUS_TAG) return undefined
+  return listed === true ? user + LISTED_MARK : user
 }
 
 /**
@@ -70,14 +97,15 @@ export function putOwnership(key: string, record: OwnershipRecord, hasWill: bool
 /** Returns undefined if the value is malformed. Such a record confers no ownership and may be overwritten. */
 export function decodeOwnership({ value, modRevision }: CoordinationEntry): StoredOwnership | undefined {
   const fields = parseRecord(value) ?? {}
-  const { node, incarnation, epoch, tokenRevision, nonce, expiry, how, from, sinceMs, user } = fields
+  const { node, incarnation, epoch, tokenRevision, nonce, expiry, how, from, sinceMs } = fields
   if (typeof node !== 'string' || typeof nonce !== 'string' || !isOrigin(how)) return undefined
   if (!isCount(incarnation) || !isCount(epoch) || !isCount(tokenRevision)) return undefined
   if (!isCount(expiry) || !isCount(sinceMs)) return undefined
   if (from !== undefined && typeof from !== 'string') return undefined
   const token = { epoch, revision: tokenRevision === 0 ? modRevision : tokenRevision }
   const record = { node, incarnation, epoch, tokenRevision, nonce, expiry, how, from, sinceMs }
-  return { ...record, modRevision, token, ...(typeof user === 'string' && { user }) }
+  const user = decodeBinding(fields)
+  return { ...record, modRevision, token, ...(user !== undefined && { user }) }
 }
 
 /** Decodes the record that a `get` found; undefined if it is absent or malformed. */

@@ -94,9 +94,12 @@ export class HandoffOwner {
 
   async #decide(request: HandoffRequest, claimant: NodeId): Promise<HandoffAnswer> {
     const { clock, transfer, owned, held } = this.#context
-    const { clientId, token, cleanStart, reaches, ageMs = 0 } = request
+    const { clientId, token, reaches, ageMs = 0 } = request
     if (!owned.mayRelease(clientId, token)) return 'retry'
-    const challenge = transfer.challenge(claimant, request)
+    const verdict = transfer.judgeUser(clientId, request.check)
+    if (verdict === 'refuse') return 'bound'
+    const cleanStart = request.cleanStart || verdict === 'replace'
+    const challenge = transfer.challenge(claimant, { ...request, cleanStart })
     if (challenge !== undefined) return challenge
     // This node may already own a staged session. `expiryOf` does not see one, so the code below would consent without sending its state.
     if (!cleanStart && transfer.claimant.isStaged(clientId)) return 'retry'

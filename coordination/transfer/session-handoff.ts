@@ -12,6 +12,7 @@ import { limits } from '../../core/limits.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { CoordinationWatch } from '../../core/ports/coordination-store.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
+import type { UserCheck } from '../../core/user-binding.ts'
 import { decodeHandoffAnswer, encodeHandoffRequest, type HandoffAnswer } from '../records/handoff-record.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import type { SessionTransfer } from './session-transfer.ts'
@@ -46,7 +47,7 @@ const WITHDRAW_MS = 60_000
 
 export class SessionHandoff {
   /** Requests made through the store, and their outcomes. `unanswered`: timed out, not written, or either node left. */
-  readonly stats: Record<'asked' | 'unanswered' | HandoffAnswer, number> = {
+  readonly stats: Record<'asked' | 'unanswered' | Exclude<HandoffAnswer, 'bound'>, number> = {
     asked: 0,
     consent: 0,
     moved: 0,
@@ -120,6 +121,7 @@ export class SessionHandoff {
     { clientId, cleanStart, attempt }: Parameters<Ask>[1],
     token: FencingToken,
     withinMs: number,
+    check?: UserCheck,
   ): Promise<ConsentAnswer | 'confirm'> {
     const { keys, nodeId, clock, transport } = this.#context
     const leaseId = this.#context.leaseId()
@@ -138,7 +140,7 @@ export class SessionHandoff {
       .map(other => other.nodeId)
       .filter(other => transport.isUp(other))
     const ageMs = connectAgeMs(attempt, clock)
-    const value = encodeHandoffRequest({ clientId, token, cleanStart, reaches, ageMs, canConfirm })
+    const value = encodeHandoffRequest({ clientId, token, cleanStart, reaches, ageMs, canConfirm, check })
     return new Promise(settle => {
       const timer = clock.schedule(withinMs, () => this.#settle(key, 'unanswered'))
       this.#requests.set(key, { owner, prefix, timer, settle })
@@ -172,7 +174,7 @@ export class SessionHandoff {
     if (request === undefined) return
     this.#requests.delete(key)
     request.timer.cancel()
-    this.stats[answer]++
+    if (answer !== 'bound') this.stats[answer]++ // `ClaimStats` counts that refusal
     if (answer === 'unanswered') this.#responsive.delete(request.owner.nodeId)
     else this.#responsive.add(request.owner.nodeId)
     const watched = this.#watches.get(request.prefix)
@@ -181,7 +183,7 @@ export class SessionHandoff {
       watched.watch.close()
     }
     void this.#withdraw(key)
-    if (answer === 'consent' || answer === 'confirm') request.settle(answer)
+    if (answer === 'consent' || answer === 'confirm' || answer === 'bound') request.settle(answer)
     else if (answer === 'moved' || answer === 'retry') request.settle('retry')
     else if (answer === 'unanswered') request.settle('unreachable')
     else this.#context.clock.schedule(REFUSED_PAUSE_MS, () => request.settle('unreachable'))

@@ -6,7 +6,7 @@
  * disk; frames for a request that is not pending are dropped.
  */
 import type { ClientId, FencingToken, NodeId } from '../../core/ids.ts'
-import { isCount, type Fields } from '../../core/json-value.ts'
+import { isCount, oneOf, type Fields } from '../../core/json-value.ts'
 import { limits } from '../../core/limits.ts'
 import { OVERLOAD_WAIT_MS } from '../../core/ports/admission.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
@@ -14,6 +14,7 @@ import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport
 import type { ArrivingSessions, ClaimRequest } from '../../core/ports/session-ownership.ts'
 import type { SessionPart, TailMark } from '../../core/ports/storage/session-journal.ts'
 import type { Timeline } from '../../core/timeline.ts'
+import type { UserCheck } from '../../core/user-binding.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import { migrationTimeout } from './migration-timeouts.ts'
 import type { SessionChannel, SessionFrame } from './session-channel.ts'
@@ -22,9 +23,11 @@ import { PartReader } from '../records/part-reader.ts'
 /**
  * `consent`: the owner has stopped serving the session, and the session's persistent state, if held and wanted, is staged here. `retry`:
  * the claimant's view is stale or the owner is not ready; read the record again. `unreachable`: no complete response, or the owner refused
- * a request made through the store (`SessionHandoff`).
+ * a request made through the store (`SessionHandoff`). `bound`: the session belongs to another user.
  */
-export type ConsentAnswer = 'consent' | 'retry' | 'unreachable'
+export type ConsentAnswer = 'consent' | 'retry' | 'unreachable' | 'bound'
+
+const isAnswer = oneOf('consent', 'retry', 'confirm', 'bound')
 
 export const SNAPSHOT_BYTE = 1
 
@@ -95,12 +98,13 @@ export class TransferClaimant {
     request: Pick<ClaimRequest, 'clientId' | 'cleanStart' | 'offeredBy' | 'attempt'>,
     token: FencingToken,
     silenceMaxMs: number,
+    check?: UserCheck,
   ): Promise<ConsentAnswer> {
     const { clientId, cleanStart } = request
     const id = ++this.#lastId
     this.discard(clientId)
     const { epoch, revision } = token
-    const frame = { type: 'request', id, owner: incarnation, clientId, epoch, revision, cleanStart }
+    const frame = { type: 'request', id, owner: incarnation, clientId, epoch, revision, cleanStart, ...check }
     return new Promise(settle => {
       const timer = this.#clock.schedule(limits.transferMs, () => this.#settle(id, 'unreachable'))
       this.#requests.set(id, {
@@ -190,7 +194,7 @@ export class TransferClaimant {
   }
 
   #onAnswer(from: PeerAddress, { id, answer }: Fields): boolean {
-    if (!isCount(id) || (answer !== 'consent' && answer !== 'retry' && answer !== 'confirm')) return false
+    if (!isCount(id) || !isAnswer(answer)) return false
     const pending = this.#requests.get(id)
     // Only the node that was asked may answer.
     if (pending?.nodeId !== from.nodeId) return true

@@ -12,6 +12,12 @@ import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport
 import type { QueuedRecord, StagedOrigin } from '../../core/ports/storage/session-journal.ts'
 import type { ArrivingTails, SessionPorts } from '../../core/ports/session-ownership.ts'
 import type { Timeline } from '../../core/timeline.ts'
+import {
+  isBoundToAnotherUser,
+  userCheckOf,
+  type UserCheck,
+  type UserVerdict,
+} from '../../core/user-binding.ts'
 import type { SessionChannel } from './session-channel.ts'
 import type { OwnedSessions } from '../claims/owned-sessions.ts'
 import { SessionOutcomes, type OutcomesContext } from '../claims/session-outcome.ts'
@@ -58,12 +64,18 @@ export class SessionTransfer {
   readonly claimant: TransferClaimant
   readonly owner: TransferOwner
   /** Counts of session requests to other owners, and of their answers. `unreachable`: not sent, timed out, or the link was lost. */
-  readonly asks: Record<'asked' | ConsentAnswer, number> = { asked: 0, consent: 0, retry: 0, unreachable: 0 }
+  readonly asks: Record<'asked' | Exclude<ConsentAnswer, 'bound'>, number> = {
+    asked: 0,
+    consent: 0,
+    retry: 0,
+    unreachable: 0,
+  }
   readonly #context: TransferContext
   readonly #offers = new Map<number, PendingOffer>()
   readonly #arrivals: SessionPorts['arrivals']
   readonly #tails: ArrivingTails
   readonly #held: SessionPorts['held']
+  readonly #owned: OwnedSessions
   #lastOffer = 0
   /** Called when another member requests a session from this incarnation over a link, before the request is granted or declined. */
   onRequested: (clientId: ClientId) => void = () => undefined
@@ -74,6 +86,7 @@ export class SessionTransfer {
     this.#arrivals = sessions.arrivals
     this.#tails = sessions.tails
     this.#held = sessions.held
+    this.#owned = owned
     this.outcomes = new SessionOutcomes(context)
     this.claimant = new TransferClaimant(context, sessions.arrivals)
     const ownerPorts = {
@@ -112,7 +125,7 @@ export class SessionTransfer {
       return Promise.resolve('retry')
     this.asks.asked++
     return this.claimant.ask(...request).then(answer => {
-      this.asks[answer]++
+      if (answer !== 'bound') this.asks[answer]++ // `ClaimStats` counts that refusal
       return answer
     })
   }
@@ -161,6 +174,16 @@ export class SessionTransfer {
     return 'confirm'
   }
 
+  /** Checks the user of another member's request for a session (PROTOCOL 5.12). */
+  judgeUser(clientId: ClientId, requested: UserCheck | undefined): UserVerdict {
+    if (requested === undefined) return 'allow'
+    // The record that the claimant has read may lack the latest binding.
+    const owned = this.#owned.get(clientId)
+    const check = owned === undefined ? requested : { user: requested.user, boundTo: owned.user }
+    const isStagedForOther = this.claimant.isStaged(clientId) && isBoundToAnotherUser(check)
+    return this.#held.judgeUser?.(clientId, check) ?? (isStagedForOther ? 'refuse' : 'allow')
+  }
+
   close(): void {
     this.claimant.settleAll(undefined)
     this.owner.close()
@@ -169,22 +192,25 @@ export class SessionTransfer {
   }
 
   #onRequest(from: PeerAddress, fields: Fields): boolean {
-    const { id, owner, clientId, epoch, revision, cleanStart, canConfirm, ageMs } = fields
+    const { id, owner, clientId, epoch, revision, cleanStart, canConfirm, ageMs, user, boundTo } = fields
     if (!isCount(id) || !isCount(owner) || !isCount(epoch) || !isCount(revision)) return false
     if (typeof clientId !== 'string' || typeof cleanStart !== 'boolean') return false
+    const verdict = this.judgeUser(clientId, userCheckOf(user, boundTo))
     const request = {
       clientId,
-      cleanStart,
+      cleanStart: cleanStart || verdict === 'replace',
       canConfirm: canConfirm === true,
       ageMs: isCount(ageMs) ? ageMs : undefined,
     }
-    const answer = owner === this.#context.ownIncarnation() ? this.challenge(from.nodeId, request) : 'retry'
+    const refusal = verdict === 'refuse' ? 'bound' : undefined
+    const answer =
+      owner === this.#context.ownIncarnation() ? (refusal ?? this.challenge(from.nodeId, request)) : 'retry'
     if (answer !== undefined) {
       this.#context.channel.send(from.nodeId, { type: 'answer', id, answer })
     } else {
       this.#context.channel.piggybacking.noteRequest(from.nodeId)
       this.onRequested(clientId)
-      this.owner.onRequest(from, id, clientId, { epoch, revision }, cleanStart)
+      this.owner.onRequest(from, id, clientId, { epoch, revision }, request.cleanStart)
     }
     return true
   }

@@ -1,4 +1,5 @@
 import type { ClientId, FencingToken, NodeId } from '../ids.ts'
+import type { UserCheck, UserVerdict } from '../user-binding.ts'
 import type { MessageId } from '../publication.ts'
 import type {
   DepartureMark,
@@ -28,7 +29,7 @@ export interface ClaimRequest {
   readonly will: WillRecord | undefined
   /** The node that offered the session. The claim is refused if a live third node has taken the session since. */
   readonly offeredBy?: NodeId | undefined
-  /** Binds the session to the user with this tag. The claim is refused if the session is bound to another. */
+  /** The tag of the connecting user, if client ids are bound. The claim is refused if the session belongs to another user. */
   readonly user?: string | undefined
   /** True for a claim without a client, which keeps the binding. Any other claim without `user` may remove it. */
   readonly keepsUser?: boolean
@@ -146,6 +147,8 @@ export interface SessionHolder {
   expiryOf(clientId: ClientId): number | undefined
   /** Returns the `ClaimRequest.user` for a local session's last login; undefined if that is unknown or client ids are not bound. */
   userOf?(clientId: ClientId): string | undefined
+  /** Decides whether a user may have the client id. Returns undefined if there is no such session. */
+  judgeUser?(clientId: ClientId, check: UserCheck): UserVerdict | undefined
   willOf(clientId: ClientId): StoredWill | undefined
   /**
    * Called when another node considered this one dead and made the session's will due. Subscribers consider the client offline, so its
@@ -280,8 +283,10 @@ export interface SessionOwnership {
    * the claim cannot be decided synchronously.
    */
   claimAtOnce(request: ClaimRequest): FencingToken | undefined
-  /** Returns the `ClaimRequest.user` of a session that this node owns; undefined if it is not owned here or not bound. */
+  /** Returns the binding of a session that this node owns; undefined if it is not owned here or not bound. */
   boundUser(clientId: ClientId): string | undefined
+  /** Sets the binding to a user tag or `RELEASED`, with immediate effect. Resolves to true once it is stored, false on failure or timeout. */
+  bind(clientId: ClientId, token: FencingToken, user: string): Promise<boolean>
   /** Releases ownership lazily, unless another claim has replaced it in the meantime. */
   release(clientId: ClientId, token: FencingToken): void
   /**

@@ -71,11 +71,6 @@ function requestBody(placeholders: readonly string[]) {
     )
 }
 
-/** Binding keeps a user from inheriting the subscriptions that an authorization service allowed to another. */
-export function bindsClientIdsByDefault({ directory, http }: z.output<typeof authSchema>): boolean {
-  return directory || http.authorize.url !== undefined
-}
-
 export const authSchema = section({
   anonymous: z
     .boolean()
@@ -97,9 +92,9 @@ export const authSchema = section({
     ),
   bindClientIds: z
     .boolean()
-    .optional()
+    .default(true)
     .describe(
-      "refuse a client id that has another user's session, with 0x85 Client Identifier not valid; by default true with auth.directory or auth.http.authorize.url",
+      "refuse a client id that has another user's session, with 0x85 Client Identifier not valid; the sessions of anonymous clients are not bound",
     ),
   passwordFile: path
     .optional()

@@ -10,7 +10,6 @@ import { createInterface } from 'node:readline'
 import { isDeepStrictEqual, promisify } from 'node:util'
 import { limits } from '../../core/limits.ts'
 import { UNUSED_SETTING } from '../../core/ports/membership.ts'
-import { bindsClientIdsByDefault } from './auth-schema.ts'
 import { configKeys, valueAt, type ConfigKey } from './config-keys.ts'
 import type { NodeConfig } from './schema.ts'
 
@@ -68,7 +67,6 @@ async function slowHash(cluster: string, path: string, value: unknown): Promise<
 async function comparedValue(config: NodeConfig, path: string): Promise<unknown> {
   if (path === 'mqtt.listeners') return listenerOverrides(config)
   const value = valueAt(config, path)
-  if (path === 'auth.bindClientIds' && value === bindsClientIdsByDefault(config.auth)) return undefined
   // Members of release 0.7.0 announce no fingerprint for this value, which was their default.
   if (path === 'auth.refuseUnreadable' && value === false) return undefined
   // Members of release 0.6.0 announce no fingerprint for this value.

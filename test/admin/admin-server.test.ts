@@ -120,6 +120,7 @@ describe('createAdminServer', () => {
       '/api/v1/routes',
       '/api/v1/routes/holders',
       '/api/v1/session',
+      '/api/v1/session/binding',
       '/api/v1/session/subscriptions',
       '/api/v1/sessions',
       '/api/v1/sessions/{clientId}',

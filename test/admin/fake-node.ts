@@ -191,6 +191,7 @@ export class FakeControl implements NodeControl {
   readonly clients: NodeControl['clients'] = {
     subscribers: () => ({ items: [], next: undefined }),
     moreSubscribers: () => undefined,
+    release: () => Promise.resolve('no-session'),
     remove: () => Promise.resolve('no-session'),
     subscribe: () => Promise.resolve('no-session'),
   }

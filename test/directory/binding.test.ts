@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
+import { SignJWT } from 'jose'
+import { runCli } from '../cli/run-cli.ts'
 import { hashPassword } from '../../src/auth/password-hash.ts'
-import { inProcessNodes } from '../data-tools/in-process-nodes.ts'
+import { inProcessNodes, type StartedNode } from '../data-tools/in-process-nodes.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
 import { api, attempt, leaveSession, login, loginCode, mayPublish, PASSWORD, PERSISTENT } from './support.ts'
 import { until } from '../support/polling.ts'
@@ -11,19 +13,62 @@ describe('auth.bindClientIds', function () {
   const { path, configOf, start } = inProcessNodes()
   const AS_ANN = { clientId: 'ann' }
   let etcd: PrivateEtcd
-  const join = (id: string, bindClientIds = true) =>
+  let logins = 0
+  const SECRET = 'the secret that signs the tokens of this test'
+  const join = (id: string, auth: { bindClientIds?: boolean } = {}) =>
     start(
       configOf(id, {
         etcd: etcd.url,
-        auth: { anonymous: true, passwordFile: path('passwords'), bindClientIds },
+        auth: {
+          anonymous: true,
+          passwordFile: path('passwords'),
+          jwt: { secretFile: path('secret') },
+          ...auth,
+        },
+        // A stopped node keeps its sessions.
+        sessions: { failoverAfterMs: 600_000, drainTimeoutMs: 0, replicationFactor: 1 },
       }),
     )
+
+  async function writeUsers(...names: string[]): Promise<void> {
+    const hash = await hashPassword(PASSWORD, 1)
+    await writeFile(
+      path('passwords'),
+      names.map(name => `${name}:${hash}\n`),
+    )
+  }
+
+  async function token(sub: string): Promise<{ username: string; password: Buffer }> {
+    const text = await new SignJWT({ sub }).setProtectedHeader({ alg: 'HS256' }).sign(Buffer.from(SECRET))
+    return { username: `claimed-${++logins}`, password: Buffer.from(text) }
+  }
+
+  /** Connects to the session `ann`, and disconnects. */
+  async function resume(
+    node: StartedNode,
+    username: string,
+    credentials = {},
+    isPresent = true,
+  ): Promise<void> {
+    const { client, reasonCode, sessionPresent } = await attempt(node, username, {
+      ...AS_ANN,
+      ...PERSISTENT,
+      ...credentials,
+    })
+    assert.deepEqual([reasonCode, sessionPresent], [0, isPresent])
+    await client.disconnect()
+  }
+
+  async function drain(node: StartedNode): Promise<void> {
+    await until(async () => (await api(node, 'POST', 'drain', {})).status < 300)
+    await until(async () => (await api(node, 'GET', 'drain'))['state'] === 'drained')
+  }
 
   before(async () => (etcd = await startPrivateEtcd()))
   after(() => etcd.close())
   beforeEach(async () => {
-    const hash = await hashPassword(PASSWORD, 1)
-    await writeFile(path('passwords'), `ann:${hash}\nbob:${hash}\n`)
+    await writeUsers('ann', 'bob')
+    await writeFile(path('secret'), SECRET)
   })
 
   it('refuses other users on every node without disturbing the owner, until the session ends', async () => {
@@ -55,19 +100,93 @@ describe('auth.bindClientIds', function () {
     await until(async () => (await loginCode(a, 'ann')) === 0)
   })
 
-  it('binds an older session at its next CONNECT, and keeps the binding through a drain', async () => {
-    const [a, b] = await Promise.all([join('a', false), join('b')])
-    const drain = async (node: typeof a): Promise<void> => {
-      await until(async () => (await api(node, 'POST', 'drain', {})).status < 300)
-      await until(async () => (await api(node, 'GET', 'drain'))['state'] === 'drained')
-    }
+  it('keeps an unbound session for its listed user, also through drains', async () => {
+    const [a, b] = await Promise.all([join('a', { bindClientIds: false }), join('b')])
     await leaveSession(a, 'ann', '#')
     await drain(a)
-    assert.equal(await loginCode(b, 'bob', { ...AS_ANN, ...PERSISTENT }), 0)
     const c = await join('c')
-    assert.equal(await loginCode(c, 'ann'), 0x85)
+    for (const node of [b, c]) assert.equal(await loginCode(node, 'bob', AS_ANN), 0x85)
+    await resume(b, 'ann')
     await drain(b)
-    assert.equal(await loginCode(c, 'ann'), 0x85)
-    assert.equal((await attempt(c, 'bob', { ...AS_ANN, ...PERSISTENT })).sessionPresent, true)
+    assert.equal(await loginCode(c, 'bob', AS_ANN), 0x85)
+    await resume(c, 'ann')
   })
+
+  it('binds an unbound session of a token only once its user name repeats', async () => {
+    const old = await join('a', { bindClientIds: false })
+    await resume(old, '', await token('ann-1'), false)
+    await old.stop()
+    const [a, b] = await Promise.all([join('a'), join('b')])
+    await resume(b, '', await token('ann-2'))
+    await resume(b, '', await token('ann-3'))
+    await resume(a, '', await token('ann-4'))
+    await resume(b, '', await token('ann-4'))
+    for (const node of [a, b])
+      assert.equal(await loginCode(node, '', { ...AS_ANN, ...(await token('eve')) }), 0x85)
+  })
+
+  it("binds a token's subject, not the user name in CONNECT", async () => {
+    const a = await join('a')
+    await resume(a, '', await token('device'), false)
+    await resume(a, '', await token('device'))
+    assert.equal(await loginCode(a, '', { ...AS_ANN, ...(await token('eve')), username: 'device' }), 0x85)
+  })
+
+  for (const where of ['its node', 'another node'])
+    for (const isRestarted of [false, true])
+      describe(`on ${where}${isRestarted ? ', after a restart' : ''}`, () => {
+        let owner: StartedNode
+        let target: StartedNode
+
+        /** Leaves the session `ann` with one queued message. */
+        async function leaveOrder(username: string): Promise<void> {
+          owner = await join('a')
+          const client = await login(owner, username, { ...AS_ANN, ...PERSISTENT })
+          await client.subscribe('orders', { qos: 1 })
+          await client.disconnect()
+          await mayPublish(await login(owner, '', { clientId: 'shop' }), 'orders')
+        }
+
+        async function proceed(): Promise<void> {
+          if (isRestarted) {
+            await owner.stop()
+            owner = await join('a')
+          } else await api(owner, 'POST', 'reload', {})
+          target = where === 'its node' ? owner : await join('b')
+        }
+
+        async function assertBobOwnsOrder(): Promise<void> {
+          const client = await login(target, 'bob', { ...AS_ANN, ...PERSISTENT })
+          assert.equal(String((await client.take('publish')).payload), 'orders')
+          for (const name of ['ann', '']) assert.equal(await loginCode(owner, name, AS_ANN), 0x85)
+        }
+
+        it('lets a user take over an anonymous session', async () => {
+          await leaveOrder('')
+          await proceed()
+          await assertBobOwnsOrder()
+        })
+
+        it('lets another user take over a released session', async () => {
+          await leaveOrder('ann')
+          const other = where === 'its node' ? owner : await join('c')
+          assert.equal(await loginCode(other, 'bob', AS_ANN), 0x85)
+          const { stdout } = await runCli(['sessions', 'ann', '--release', '--admin', other.adminUrl])
+          assert.match(stdout, /^released ann \(offline, on a\)/)
+          await proceed()
+          await assertBobOwnsOrder()
+        })
+
+        it("gives a deleted user's client id to another user, without its messages", async () => {
+          await leaveOrder('ann')
+          await writeUsers('bob')
+          await proceed()
+          const { client, reasonCode, sessionPresent } = await attempt(target, 'bob', {
+            ...AS_ANN,
+            ...PERSISTENT,
+          })
+          assert.deepEqual([reasonCode, sessionPresent, await client.drainPayloads()], [0, false, []])
+          assert.equal(await loginCode(owner, '', AS_ANN), 0x85)
+        })
+      })
 })

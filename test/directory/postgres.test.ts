@@ -59,6 +59,20 @@ describe('users in PostgreSQL', () => {
   const refreshAnn = (node: StartedNode) =>
     until(async () => (await api(node, 'POST', 'users/ann/refresh')).pending?.length === 0)
 
+  it('frees the client id of a user whose row or line in the password file is deleted', async () => {
+    const node = await startNode()
+    for (const name of ['ann', 'filed']) {
+      await leaveSession(node, name, '#')
+      assert.equal(await loginCode(node, 'bob', { clientId: name }), 0x85)
+    }
+    await server.query("DELETE FROM devices WHERE username = 'ann'")
+    await refreshAnn(node)
+    assert.equal(await loginCode(node, 'bob', { clientId: 'ann' }), 0)
+    await writeFile(path('passwords'), `other:${await hashPassword(PASSWORD, 1)}\n`)
+    await change(node, 'POST', 'reload', {})
+    await until(async () => (await loginCode(node, 'bob', { clientId: 'filed' })) === 0)
+  })
+
   it("applies a row's roles, ACL and client ids, and passes unknown users on", async () => {
     const node = await startNode()
     await change(node, 'PUT', 'roles/device', { acl: [allow('own/${username}')] })

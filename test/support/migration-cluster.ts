@@ -336,6 +336,7 @@ export class MigrationNode {
       claimAtOnce: request => this.claims.claimAtOnce(request),
       isWillLeftOut: clientId => this.claims.wills.isLeftOut(clientId),
       boundUser: clientId => this.claims.boundUser(clientId),
+      bind: (clientId, token, user) => this.claims.bind(clientId, token, user),
       release: (clientId, token) => this.claims.release(clientId, token),
       setWill: (clientId, token, will, dueAtMs) => this.claims.wills.set(clientId, token, will, dueAtMs),
       setExpiry: (clientId, token, seconds) => this.claims.setExpiry(clientId, token, seconds),

@@ -261,7 +261,7 @@ describe('tenants on one node', function () {
           'queues',
           'whoami',
         ],
-        delete: [...records, 'session', 'session/subscriptions', 'retained'],
+        delete: [...records, 'session', 'session/binding', 'session/subscriptions', 'retained'],
         put: records,
         patch: records,
         post: ['kick', 'publish', 'session/subscriptions'],

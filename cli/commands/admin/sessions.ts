@@ -1,5 +1,6 @@
 import {
   sessionOps,
+  type ReleasedView,
   type RemovedView,
   type SessionDetailsView,
   type SessionPageView,
@@ -12,7 +13,13 @@ import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-opt
 import { clientOf } from '../../admin/member-clients.ts'
 import { fetchListing, LISTING_OPTIONS } from '../../admin/listing.ts'
 import { UsageError } from '../../errors.ts'
-import { renderRemoval, renderSession, renderSessions, renderSubscribed } from '../../views/sessions-view.ts'
+import {
+  renderRelease,
+  renderRemoval,
+  renderSession,
+  renderSessions,
+  renderSubscribed,
+} from '../../views/sessions-view.ts'
 import { printableName } from '../../views/table.ts'
 import { defineCommand, TEXT, toggle, type ArgumentsOf } from '../../define-command.ts'
 import { printResult } from '../../io.ts'
@@ -23,7 +30,7 @@ const LISTING_FLAGS = ['prefix', 'connected', 'disconnected', 'limited', 'user',
 
 export const sessionsCommand = defineCommand({
   command: 'sessions [id]',
-  describe: 'List sessions, or show, delete, subscribe or unsubscribe one session on any node',
+  describe: 'List sessions, or show, delete, release, subscribe or unsubscribe one session on any node',
   builder: yargs =>
     addAdminOptions(yargs)
       .positional('id', { type: 'string', describe: 'a client id; put it after -- if it begins with a dash' })
@@ -39,6 +46,10 @@ export const sessionsCommand = defineCommand({
       .option('all', toggle('list the sessions of all nodes'))
       .options(LISTING_OPTIONS)
       .option('delete', toggle('disconnect the client, and discard its subscriptions and messages'))
+      .option(
+        'release',
+        toggle('let another user take over the session, with its subscriptions and messages'),
+      )
       .option('subscribe', {
         ...TEXT,
         describe: 'subscribe the session to this filter; the client is not told',
@@ -52,6 +63,7 @@ export const sessionsCommand = defineCommand({
   handler: async (argv): Promise<void> => {
     const client = adminClient(argv)
     const { id } = argv
+    if (argv.release) return printResult(argv, await release(client, id, argv), renderRelease)
     if (argv.subscribe !== undefined)
       return printResult(argv, await subscribe(client, id, argv.subscribe, argv), renderSubscribed)
     if (argv.qos !== undefined) throw new UsageError('--qos needs --subscribe')
@@ -106,6 +118,19 @@ function subscribe(
     )
   const qos = argv.qos === undefined ? undefined : (wholeNumber('qos', argv.qos, 0, 2) as QoS)
   return client.call(subscriptionOps.subscribe, { clientId, filter, qos })
+}
+
+function release(
+  client: AdminClient,
+  clientId: string | undefined,
+  argv: SessionsArguments,
+): Promise<ReleasedView> {
+  const others = [...LISTING_FLAGS, 'delete', 'subscribe', 'qos', 'unsubscribe', 'dry-run'] as const
+  if (clientId === undefined || others.some(flag => Boolean(argv[flag])))
+    throw new UsageError(
+      '--release takes one client id and no other action; example: grapevine sessions sensor-7 --release',
+    )
+  return client.call(sessionOps.release, { clientId })
 }
 
 function remove(

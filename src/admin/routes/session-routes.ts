@@ -57,6 +57,13 @@ export function addSessionRoutes(api: AdminApi, { source, control, routing }: No
     showByPath: show,
     delete: (removal, request) => remove(sessionOps.delete, removal, request),
     unsubscribe: (removal, request) => remove(sessionOps.unsubscribe, removal, request),
+    async release(query, request) {
+      const outcome = await clients.release(query.clientId)
+      if (typeof outcome === 'string') refuse(...REFUSALS[outcome])
+      return 'owner' in outcome
+        ? askOwner(outcome.owner, sessionOps.release, query, request)
+        : { ...query, ...outcome }
+    },
     subscribersHere({ topic, limit, next }) {
       checkTopic('topic', routing.topicFault(topic))
       const page = next === undefined ? clients.subscribers(topic, limit) : clients.moreSubscribers(next)

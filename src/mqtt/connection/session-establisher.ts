@@ -13,6 +13,7 @@ import { NEVER_EXPIRES } from '../../../core/limits.ts'
 import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../../core/ids.ts'
 import { queueNameOf } from '../../../core/queues/queue-names.ts'
 import type { ClaimAnswer, ClaimRequest } from '../../../core/ports/session-ownership.ts'
+import type { UserVerdict } from '../../../core/user-binding.ts'
 import { ConnackEncoder, refuseConnect, type ConnectClaims, type ConnectRequest } from './connect-request.ts'
 import type { ConnectionServices } from './connection-services.ts'
 import type { PendingEstablishment } from './pending-establishments.ts'
@@ -21,6 +22,7 @@ import type { HeldSessions } from '../session/held-sessions.ts'
 import { makeSession } from '../queue-port.ts'
 import type { Wills } from '../wills/wills.ts'
 import type { Session } from '../session/session.ts'
+import { bindSession } from '../session/session-binding.ts'
 import { SessionRights } from '../session/session-rights.ts'
 import { AutoSubscriptions, sendPendingRetained } from '../subscribing/auto-subscribe.ts'
 import type { AbandonedSessions } from '../session/abandoned/abandoned-sessions.ts'
@@ -77,7 +79,9 @@ export class SessionEstablisher {
       return refuseConnect(request, 'contended')
     if (this.#wills.isUnsettled(clientId)) return this.#retryAfterWill(request)
     const user = this.#services.access.policy.userTag?.(connection.username ?? '')
-    if (user !== undefined && !this.#checkBinding(request, user)) return
+    const verdict = this.#judgeUser(clientId, user)
+    if (verdict === 'refuse') return refuseConnect(request, 'bound')
+    if (user !== undefined && this.#isClaimedForOther(request)) return this.#defer(request)
     const earlier = (this.#claims.get(clientId) ?? this.#components.pending.requestOf(clientId))?.connection
     if (earlier?.state === 'claiming' && earlier.hasBufferedPublish) return this.#defer(request)
     if (this.#held.get(clientId)?.client?.connection.publishGate?.delaysTakeover() === true)
@@ -96,8 +100,7 @@ export class SessionEstablisher {
     }
     const will = this.#storedWillOf(request)
     const isChanged = request.expiryIntervalSeconds !== session?.expiryIntervalSeconds
-    const isUnbound = user !== undefined && ownership.boundUser(clientId) === undefined
-    if (session?.isClaimed !== true || will !== undefined || isChanged || isUnbound)
+    if (session?.isClaimed !== true || will !== undefined || isChanged || verdict === 'replace')
       this.#claim(request, user, will)
     else this.#establish(request, session.token, true)
   }
@@ -171,18 +174,18 @@ export class SessionEstablisher {
     return expiryIntervalSeconds === 0 && room.isFull && ownership.isWillLeftOut(clientId)
   }
 
-  /** Returns false if the CONNECT was refused or deferred. For a session that this node does not own, the claim checks the binding. */
-  #checkBinding(request: ConnectRequest, user: string): boolean {
-    const { clientId, connection } = request
-    if ((this.#services.ownership.boundUser(clientId) ?? user) !== user) {
-      refuseConnect(request, 'bound')
-      return false
-    }
-    if (!this.#claims.has(clientId)) return true
+  /** For a session that this node has not claimed, the claim checks the user. */
+  #judgeUser(clientId: ClientId, user: string | undefined): UserVerdict | undefined {
+    if (user === undefined || this.#held.get(clientId)?.isClaimed !== true) return undefined
+    return this.#held.judgeUser(clientId, { user, boundTo: this.#services.ownership.boundUser(clientId) })
+  }
+
+  /** True if a claim is in progress that has not checked this CONNECT's user. */
+  #isClaimedForOther({ clientId, connection }: ConnectRequest): boolean {
     const rival = this.#claims.get(clientId)
-    if (rival !== undefined && rival.connection.username === connection.username) return true
-    this.#defer(request)
-    return false
+    return rival === undefined
+      ? this.#claims.has(clientId)
+      : rival.connection.username !== connection.username
   }
 
   #defer(request: ConnectRequest): void {
@@ -373,6 +376,7 @@ export class SessionEstablisher {
     session.disconnectedAtMs = undefined
     session.widenWindow(this.#services.windows.negotiate(request.receiveMaximum))
     session.limitPacketSize(request.packetBytesMax)
+    bindSession(session, connection.username ?? '', this.#services)
     session.identify(connection.username, connection.grant?.rules)
     this.#held.put(session)
     if (session.expiryIntervalSeconds > 0 || session.isJournaled || ownership.isWillLeftOut(clientId)) {

@@ -14,12 +14,14 @@ import type {
 } from '../../../core/ports/session-ownership.ts'
 import type { PublisherOrder } from '../../../core/ports/routing.ts'
 import { tenantOfClientId } from '../../../core/directory/tenant-names.ts'
+import type { UserCheck, UserVerdict } from '../../../core/user-binding.ts'
 import type { PendingEstablishments } from '../connection/pending-establishments.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import { ColdSessions } from './cold-sessions.ts'
 import type { OrphanedMessages } from './orphaned-messages.ts'
 import type { Session } from './session.ts'
 import type { SessionOrphans } from './shared-messages.ts'
+import { judgeUser } from './session-binding.ts'
 import { SessionExpiry } from './session-expiry.ts'
 import type { Wills } from '../wills/wills.ts'
 import { evictOldest } from '../../../core/collections/evict-oldest.ts'
@@ -327,6 +329,11 @@ export class HeldSessions implements SessionHolder {
 
   expiryOf(clientId: ClientId): number | undefined {
     return this.get(clientId)?.expiryIntervalSeconds
+  }
+
+  judgeUser(clientId: ClientId, check: UserCheck): UserVerdict | undefined {
+    const session = this.get(clientId)
+    return session && judgeUser(session, check, this.#services.access.policy)
   }
 
   userOf(clientId: ClientId): string | undefined {

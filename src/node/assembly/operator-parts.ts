@@ -47,7 +47,7 @@ export function assembleOperator(
         }),
         drainTarget: (...offer) => parts.queues.drainTarget(...offer),
       },
-      new OperatorClients({ ...ports, nodeId, cluster, sessions, events: parts.clientEvents }),
+      new OperatorClients({ ...ports, nodeId, cluster, sessions, ownership, events: parts.clientEvents }),
     ),
     inspector: new RoutingInspector({
       ...parts,

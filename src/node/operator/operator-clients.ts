@@ -5,7 +5,9 @@ import { isInProcessId } from '../../../core/in-process.ts'
 import type { NewSubscription, RemovalRefusal } from '../../../core/ports/operator/client-control.ts'
 import type { ClientEvent } from '../../../core/ports/operator/client-events.ts'
 import { queueNameOf } from '../../../core/queues/queue-names.ts'
+import type { SessionOwnership } from '../../../core/ports/session-ownership.ts'
 import { levelsMatch } from '../../../core/topic.ts'
+import { RELEASED } from '../../../core/user-binding.ts'
 import type { Session } from '../../mqtt/session/session.ts'
 import type { SessionRegistry } from '../../mqtt/session/session-registry.ts'
 import { storedFilter } from '../../mqtt/subscribing/grant-subscription.ts'
@@ -23,10 +25,11 @@ interface OperatorClientsContext extends Pick<BrokerPorts, 'random' | 'coordinat
   readonly nodeId: NodeId
   readonly cluster: string
   readonly sessions: SessionRegistry
+  readonly ownership: Pick<SessionOwnership, 'bind'>
   readonly events: { record(event: ClientEvent): void }
 }
 
-/** Lists the subscribers of a topic, removes sessions, and adds and removes subscriptions for an operator. */
+/** Lists the subscribers of a topic, removes sessions, releases client ids, and adds and removes subscriptions for an operator. */
 export class OperatorClients implements ClientControl {
   readonly #context: OperatorClientsContext
   readonly #listings: Listings<TopicSubscriber>
@@ -50,6 +53,12 @@ export class OperatorClients implements ClientControl {
       filter === undefined
         ? this.#delete(session, dryRun)
         : (this.#unsubscribe(session, filter, dryRun) ?? 'no-subscription'),
+    )
+  }
+
+  release(clientId: ClientId): ReturnType<ClientControl['release']> {
+    return this.#change(clientId, false, async ({ token, isConnected: connected }) =>
+      (await this.#context.ownership.bind(clientId, token, RELEASED)) ? { connected } : 'unavailable',
     )
   }
 

@@ -3,6 +3,7 @@ import type { BasePorts } from '../../../core/ports/base-ports.ts'
 import { hookCredentials, HookRules, type AccessHooks } from '../../auth/access-hooks.ts'
 import type { AclContext } from '../../auth/acl-warnings.ts'
 import { certificateCredentials } from '../../auth/certificate-credentials.ts'
+import { clientIdBinding } from '../../auth/client-id-binding.ts'
 import { directoryCredentials } from '../../auth/directory/directory-credentials.ts'
 import { loadHttpAuthorizer } from '../../auth/http-authorizer.ts'
 import { loadHttpCredentials } from '../../auth/http-credentials.ts'
@@ -13,8 +14,6 @@ import { passwordUsers } from '../../auth/password-users.ts'
 import { deriveProbeSecret } from '../../auth/scram/derived-secret.ts'
 import { scramSha256 } from '../../auth/scram/scram-sha-256.ts'
 import { loadScramVerifiers } from '../../auth/scram/scram-verifier-file.ts'
-import { userTag } from '../../auth/user-tag.ts'
-import { bindsClientIdsByDefault } from '../../config/auth-schema.ts'
 import { entryFaults, hasClientListener } from '../../config/listener-rules.ts'
 import type { CredentialSourceName, ListenerConfig } from '../../config/listener-schema.ts'
 import type { NodeConfig } from '../../config/schema.ts'
@@ -100,6 +99,10 @@ export async function loadAccess(
       )
     rules.push(acl)
   }
+  const hasUsers =
+    methods.length > 0 ||
+    [{ credentials }, ...entries.values()].some(entry => entry.credentials !== undefined)
+  const lists = { logins, directory: auth.directory ? stores.cache : undefined, rows: stores.rows }
   return {
     digest: digest.digest('hex').slice(0, 16),
     fileNames: { logins, acl },
@@ -108,7 +111,7 @@ export async function loadAccess(
     entries,
     rules: stores.rulesWith(rules),
     authorizer: await loadHttpAuthorizer(auth, ports),
-    ...((auth.bindClientIds ?? bindsClientIdsByDefault(auth)) && { userTag }),
+    ...(auth.bindClientIds && hasUsers && clientIdBinding(lists)),
   }
 }
 
@@ -138,7 +141,7 @@ function aclContextOf(
 function comparedSettings(auth: NodeConfig['auth']): unknown[] {
   const { anonymous, order, directory, postgres } = auth
   const refuseUnreadable = auth.refuseUnreadable === true // the same file must have the same digest as in 0.7.0
-  const { bindClientIds = bindsClientIdsByDefault(auth) } = auth
+  const bindClientIds = auth.bindClientIds && (directory || auth.http.authorize.url !== undefined) // likewise
   if (directory || bindClientIds)
     return [
       anonymous,

@@ -121,6 +121,10 @@ export interface ClientControl {
    * if the session record cannot be read.
    */
   remove(removal: SessionRemoval): Promise<RemovalCounts | RemovalRefusal | { readonly owner: NodeId }>
+  /** Like `remove`, but removes only the binding of the client id to the session's user. */
+  release(
+    clientId: ClientId,
+  ): Promise<{ readonly connected: boolean } | RemovalRefusal | { readonly owner: NodeId }>
   /** Like `remove`, and also waits until the subscription is routed. */
   subscribe(wanted: NewSubscription): Promise<SubscriptionOutcome | { readonly owner: NodeId }>
 }

@@ -222,6 +222,11 @@ const removedSchema = z
   })
   .describe('What was removed, or would be without dryRun.')
 
+const releasedSchema = removedSchema
+  .pick({ nodeId: true, clientId: true, connected: true })
+  .describe('The session, which the next user to connect with its client id resumes.')
+
+export type ReleasedView = z.output<typeof releasedSchema>
 export type SubscribersView = z.output<typeof subscribersSchema>
 export type RemovedView = z.output<typeof removedSchema>
 export type LocalSessionView = z.output<typeof localSessionSchema>
@@ -273,6 +278,12 @@ export const sessionOps = {
     summary: 'Remove a subscription of a session on any node; the client is not told',
     ...removal,
     query: unsubscriptionSchema,
+  }),
+  release: operation('DELETE /api/v1/session/binding', {
+    summary: "Release a client id from its session's user, and keep the session's subscriptions and messages",
+    ...removal,
+    response: releasedSchema,
+    query: sessionPathSchema,
   }),
   subscribersHere: operation('GET /api/v1/subscribers/here', {
     summary: 'List the subscribers of a topic on this node, paginated',

@@ -69,6 +69,11 @@ export class SteeredOwnership implements SessionOwnership {
     return this.#owned.has(clientId) ? this.#users.get(clientId) : undefined
   }
 
+  bind(clientId: ClientId, _token: FencingToken, user: string): Promise<boolean> {
+    this.#users.set(clientId, user)
+    return Promise.resolve(true)
+  }
+
   /** Records a claim that an earlier incarnation made. */
   own(clientId: ClientId, token: FencingToken): void {
     this.#owned.set(clientId, token)

@@ -1,0 +1,39 @@
+/** Decides which user may connect to a session that this node holds, and binds the session at a login (PROTOCOL 5.12). */
+import type { AccessPolicy } from '../../../core/ports/access-policy.ts'
+import {
+  isBoundToAnotherUser,
+  LISTED_MARK,
+  RELEASED,
+  type UserCheck,
+  type UserVerdict,
+} from '../../../core/user-binding.ts'
+import type { MqttServices } from '../mqtt-services.ts'
+import type { Session } from './session.ts'
+
+/** The session's own user counts, not the record's: a member that does not bind client ids can leave the record outdated. */
+export function judgeUser(session: Session, check: UserCheck, policy: AccessPolicy): UserVerdict {
+  const { user, boundTo } = check
+  if (policy.userTag === undefined) return isBoundToAnotherUser(check) ? 'refuse' : 'allow'
+  const { username } = session.rights
+  if (!username || !isBoundToAnotherUser({ user, boundTo: policy.userTag(username) })) return 'allow'
+  if (session.standing === 'deleted') return 'replace'
+  if (boundTo === RELEASED) return 'allow'
+  const status = policy.userStatus?.(username)
+  // The client of an unbound session may have a new name at each login, unless its name is listed.
+  if (boundTo === undefined) return status === 'listed' ? 'refuse' : 'allow'
+  return status === 'absent' && boundTo.endsWith(LISTED_MARK) ? 'replace' : 'refuse'
+}
+
+/** Call before `Session.identify`. CONNACK need not wait for the write, because claimants ask this node while it is alive. */
+export function bindSession(
+  { clientId, token, rights }: Session,
+  username: string,
+  { access, ownership }: Pick<MqttServices, 'access' | 'ownership'>,
+): void {
+  const user = access.policy.userTag?.(username)
+  if (user === undefined) return
+  const boundTo = ownership.boundUser(clientId)
+  // Binding an older session to a name that changes with each login would lock its client out.
+  if (boundTo === undefined && rights.username && rights.username !== username) return
+  if (user !== (boundTo ?? '')) void ownership.bind(clientId, token, user)
+}
