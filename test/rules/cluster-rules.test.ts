@@ -52,10 +52,12 @@ describe('rules in a cluster', function () {
   afterEach(() => mesh.endClients())
   after(() => mesh.close())
 
-  it('are applied with a warning if a schema has a misspelt keyword', async () => {
-    const rules = [{ name: 'valid', filters: ['t'], schema: { requierd: ['a'] } }]
-    const view = (await request(0, 'PUT', 'rules', { rules })) as RulesView
-    assert.match(renderRevision(view), /^warning: rule valid: requierd at # is ignored/m)
+  it('are refused for a misspelt keyword in a schema, and applied with a warning for an unknown format', async () => {
+    const put = (schema: object) =>
+      request(0, 'PUT', 'rules', { rules: [{ name: 'valid', filters: ['t'], schema }] })
+    assert.match(JSON.stringify(await put({ requierd: ['a'] })), /"error".*requierd at # would check nothing/)
+    const view = (await put({ format: 'datetime' })) as RulesView
+    assert.match(renderRevision(view), /^warning: rule valid: the format datetime at # is not checked/m)
   })
 
   it('act on every node and at every QoS as a dry run predicts, and replace forged stamps', async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import { rulesSchema } from '../../src/rules/pipeline/rule-schema.ts'
+import { rulesSchema, storedRulesSchema } from '../../src/rules/pipeline/rule-schema.ts'
 import { compileRules } from '../../src/rules/pipeline/rule-set.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 
@@ -13,7 +13,7 @@ const context = {
   limits: { topicLevelsMax: 8, packetBytesMax: 2e6 },
 }
 const compile = (schema: object) =>
-  compileRules(rulesSchema.parse([{ name: 'r', filters: ['t'], schema }]), context)
+  compileRules(storedRulesSchema.parse([{ name: 'r', filters: ['t'], schema }]), context)
 
 /** Returns a function that gives the violation of a payload. */
 function validatorOf(schema: object): (payload: string) => string | undefined {
@@ -92,7 +92,31 @@ describe('JSON Schemas', function () {
       assertVerdicts({ format }, [JSON.stringify(valid), '1'], [JSON.stringify(invalid)])
   })
 
-  it('accept annotations, and warn of everything that is not enforced', () => {
+  it('are refused for an unknown keyword, with its place and the remedy', () => {
+    const issuesOf = (schema: object) =>
+      rulesSchema
+        .safeParse([{ name: 'r', filters: ['t'], schema }])
+        .error?.issues.map(({ path, message }) => `${path.join('.')}: ${message}`)
+    for (const [schema, expected] of [
+      [
+        { properties: { a: { requierd: ['b'] } } },
+        /^0.schema: requierd at #\/properties\/a .* spelling, or prefix it with x-/,
+      ],
+      [{ $ref: '#/$defs/a', $defs: { a: { maxlength: 1 } } }, /^0.schema: maxlength at #\/\$defs\/a /],
+      [
+        { $schema: DRAFT_7, unevaluatedProperties: false },
+        /^0.schema: unevaluatedProperties .* change \$schema/,
+      ],
+      [{ $schema: 'urn:own' }, /^0.schema: .* is not supported[^\n]*$/],
+    ] as const)
+      assert.match(issuesOf(schema)?.join('\n') ?? '', expected)
+    assert.equal(
+      issuesOf({ title: 't', 'x-unit': 'K', properties: { requierd: { const: { other: 1 } } } }),
+      undefined,
+    )
+  })
+
+  it('that are stored still load, with a warning of everything that is not enforced', () => {
     const schema = {
       type: 'object',
       'x-unit': { $ref: 'remote' },

@@ -77,6 +77,15 @@ export function compileSchema(given: Schema): CompiledSchema {
   }
 }
 
+/** Describes the first unknown keyword. Leaves an invalid schema to `compileSchema`, which names its fault. */
+export function unknownKeywordIn(schema: Schema): string | undefined {
+  try {
+    return new SchemaTranslation(schema).unknownKeyword
+  } catch {
+    return undefined
+  }
+}
+
 function ajvLibrary(): typeof Ajv {
   return require('ajv/dist/2020.js') as typeof Ajv
 }

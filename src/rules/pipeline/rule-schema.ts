@@ -4,7 +4,7 @@ import { topicFilterFault } from '../../../core/topic.ts'
 import { isTenantName } from '../../../core/directory/tenant-names.ts'
 import { reason } from '../../mqtt/reason-codes.ts'
 import { compiled, expressionKeys } from './expression-keys.ts'
-import { compileSchema } from './json-schema.ts'
+import { compileSchema, unknownKeywordIn } from './json-schema.ts'
 import { MESSAGE_VARIABLES } from './scope.ts'
 import { ruleName, RULES_MAX } from '../../schemas/schema-values.ts'
 
@@ -95,7 +95,8 @@ export const ruleSchema = z
     error: 'a schema rule cannot be skipped after an error',
   })
 
-export const rulesSchema = z
+/** A list that may include stored rules. Their schemas may have unknown keywords, which only cause warnings. */
+export const storedRulesSchema = z
   .array(ruleSchema)
   .max(RULES_MAX)
   .superRefine((rules, context) => {
@@ -111,6 +112,14 @@ export const rulesSchema = z
         )
     }
   })
+
+/** A list that an operator submits. */
+export const rulesSchema = storedRulesSchema.superRefine((rules, context) => {
+  for (const [index, { schema }] of rules.entries()) {
+    const message = schema && unknownKeywordIn(schema)
+    if (message !== undefined) context.addIssue({ code: 'custom', path: [index, 'schema'], message })
+  }
+})
 
 export type Rule = z.output<typeof ruleSchema>
 

@@ -3,7 +3,7 @@ import { EMPTY_HISTORY, type FileHistory } from '../../../../core/file-history.t
 import type { Logger } from '../../../../core/ports/logger.ts'
 import type { RuleDefinition, RuleList } from '../../../../core/ports/rules.ts'
 import type { BrokerRules } from '../../../rules/broker-rules.ts'
-import { rulesSchema } from '../../../rules/pipeline/rule-schema.ts'
+import { storedRulesSchema } from '../../../rules/pipeline/rule-schema.ts'
 import { causeAndRemedy, SUPERSEDED, type Attempt, type ConfiguredSetting } from './configured-setting.ts'
 import { ABSENT, fingerprintsOf, historyOf, mergeFile, versionOf } from './file-merge.ts'
 
@@ -52,7 +52,7 @@ export class RulesFollower implements ConfiguredSetting {
     const merged = mergeFile(this.#configured, previous, stored.rules, history)
     this.#obstacle = merged === undefined ? SUPERSEDED : 'some were changed through the admin API'
     if (merged === undefined) return undefined
-    const fault = rulesSchema.safeParse(merged.definitions).error?.issues[0]?.message
+    const fault = storedRulesSchema.safeParse(merged.definitions).error?.issues[0]?.message
     if (fault === undefined) return { rules: merged.definitions, fileHistory: merged.history }
     this.#obstacle = `they are invalid together with the rules from the admin API (${fault})`
     return undefined
