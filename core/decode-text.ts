@@ -14,9 +14,20 @@ function decodeStrictly(bytes: Uint8Array): string {
   try {
     return new TextDecoder(getBOMEncoding(bytes) ?? 'utf-8', { fatal: true }).decode(bytes)
   } catch {
+    if (bytes[0] === 0x30 && (bytes[1] ?? 0) >= 0x80 && (bytes[1] ?? 0) <= 0x84) throw notPem(bytes)
     const line = lineOf('\ufffd', legacyHookDecode(bytes))
     throw new Error(`line ${line} has characters that are not UTF-8; save the file as UTF-8`)
   }
+}
+
+/** For an ASN.1 sequence. That of a PKCS#12 file begins with the version number 3. */
+function notPem(bytes: Uint8Array): Error {
+  const start = 2 + ((bytes[1] ?? 0) & 0x7f)
+  return new Error(
+    bytes.subarray(start, start + 3).join() === '2,1,3'
+      ? 'the file is in PKCS#12 format; extract the certificates and the key: openssl pkcs12 -in FILE -nokeys -out cert.pem, and openssl pkcs12 -in FILE -nocerts -nodes -out key.pem'
+      : 'the file is in binary DER format; convert it: openssl … -inform der -in FILE -out FILE.pem',
+  )
 }
 
 function lineOf(character: string, text: string): number {
@@ -28,12 +39,8 @@ export function decodeSecret(bytes: Uint8Array): string {
   return decodeText(bytes).replace(/\n+$/, '')
 }
 
-/** Decodes a PEM file and trims each line for OpenSSL. Throws like `decodeText`, and also if the file is DER. */
+/** Decodes a PEM file and trims each line for OpenSSL. Throws like `decodeText`. */
 export function decodePem(bytes: Uint8Array): string {
-  if (bytes[0] === 0x30 && (bytes[1] ?? 0) >= 0x80)
-    throw new Error(
-      'the file is in binary DER format; convert it: openssl … -inform der -in FILE -out FILE.pem',
-    )
   return decodeText(bytes)
     .split('\n')
     .map(line => line.trim())

@@ -3,6 +3,7 @@ import { readFileSync, statSync } from 'node:fs'
 import type { Argv } from 'yargs'
 import { decodePem } from '../../core/decode-text.ts'
 import { errorMessage, systemErrorCode } from '../../core/errors.ts'
+import { parseCertificates } from '../../core/pem-certificates.ts'
 import { toHttpUrl } from '../../src/config/host-port.ts'
 import { parseQuantity, quantityForms, type Unit } from '../../src/config/quantity.ts'
 import { AdminClient } from './admin-client.ts'
@@ -53,19 +54,17 @@ export function adminClient({ admin, token, 'admin-ca': caFlag }: AdminArguments
 
 /** Returns the contents of a PEM file of certificates. Throws a UsageError that names `source`, the setting that gave the path. */
 export function readCa(source: string, file: string): string {
-  let pem: string | undefined
+  let fault = 'is not a certificate'
   try {
     if (!statSync(file).isFile()) throw new Error('it is not a regular file')
-    pem = decodePem(readFileSync(file))
-    new X509Certificate(pem)
-    return pem
+    const pem = decodePem(readFileSync(file))
+    if (parseCertificates(pem, X509Certificate).length > 0) return pem
   } catch (error) {
-    const fault =
-      pem === undefined
-        ? `cannot be read (${systemErrorCode(error) ?? errorMessage(error)})`
-        : 'is not a certificate'
-    throw new UsageError(`${source}: ${file} ${fault}; give a PEM file that begins with BEGIN CERTIFICATE`)
+    const code = systemErrorCode(error)
+    if (code === undefined) throw new UsageError(`${source}: ${file} cannot be used: ${errorMessage(error)}`)
+    fault = `cannot be read (${code})`
   }
+  throw new UsageError(`${source}: ${file} ${fault}; give a PEM file that begins with BEGIN CERTIFICATE`)
 }
 
 /** Parses an integer from `min` to `max`. Throws a UsageError that names the flag. */

@@ -3,6 +3,7 @@ import { readFile, stat } from 'node:fs/promises'
 import { rootCertificates } from 'node:tls'
 import { decodePem, decodeSecret } from '../../core/decode-text.ts'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { parseCertificates } from '../../core/pem-certificates.ts'
 import { isPlaceholder, PLACEHOLDER_IN_FILE } from '../../core/placeholder.ts'
 
 const FILE_MIB_MAX = 4
@@ -79,8 +80,7 @@ export async function followEtcdAccess(
 }
 
 export function certificatesOf(bundle: Buffer | undefined): X509Certificate[] {
-  const blocks = bundle?.toString().match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []
-  return blocks.map(pem => new X509Certificate(pem))
+  return parseCertificates(bundle?.toString() ?? '', X509Certificate)
 }
 
 async function readPassword(path: string): Promise<string> {
@@ -93,19 +93,13 @@ async function readPassword(path: string): Promise<string> {
 }
 
 async function readCertificate(key: 'caFile' | 'certFile', path: string): Promise<Buffer> {
-  const pem = await read(key, path, decodePem)
+  const pem = Buffer.from(await read(key, path, decodePem))
   try {
-    // Only the first certificate of a bundle is validated here; OpenSSL reads the rest.
-    new X509Certificate(pem)
-    return Buffer.from(pem)
+    if (certificatesOf(pem).length > 0) return pem
   } catch (error) {
-    throw unusable(
-      key,
-      path,
-      'is not a certificate; use a PEM file that begins with BEGIN CERTIFICATE',
-      error,
-    )
+    throw unusable(key, path, errorMessage(error), error)
   }
+  throw unusable(key, path, 'is not a certificate; use a PEM file that begins with BEGIN CERTIFICATE')
 }
 
 async function readKey(path: string): Promise<Buffer> {

@@ -1,8 +1,10 @@
+import { X509Certificate } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
 import { createSecureContext, getCACertificates } from 'node:tls'
 import { decodePem } from '../../core/decode-text.ts'
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
 import { replacePathTokens } from '../../core/logging/redaction.ts'
+import { parseCertificates } from '../../core/pem-certificates.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import { startStallTimer, type Progress } from '../../core/stall-timer.ts'
 import { HttpClient, failureOf, type IncomingResponse, type OutgoingRequest } from '../http/http-client.ts'
@@ -15,7 +17,7 @@ export async function readCaFile(path: string | undefined): Promise<string | und
   if (path === undefined) return undefined
   try {
     const ca = decodePem(await readLimitedFile(path, KEY_FILE_BYTES_MAX))
-    if (!ca.includes('BEGIN CERTIFICATE')) throw new Error('it has no certificate')
+    if (parseCertificates(ca, X509Certificate).length === 0) throw new Error('it has no certificate')
     createSecureContext({ ca })
     return ca
   } catch (error) {

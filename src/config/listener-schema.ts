@@ -31,8 +31,11 @@ export const tlsEngine = z
     'TLS implementation: auto uses the native addon if it loads, native refuses to start without it, and node never uses it; secure WebSocket always uses node',
   )
 
-/** The mTLS keys shared by `mqtt.tls` and `mqtt.listeners`. */
+/** The keys for CA files and client certificates, shared by `mqtt.tls` and `mqtt.listeners`. */
 export const clientCertificateKeys = {
+  chainFile: path
+    .optional()
+    .describe('PEM file of CA certificates that complete the chain, if certFile lacks its intermediate CAs'),
   clientCaFile: path
     .optional()
     .describe(

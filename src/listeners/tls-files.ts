@@ -4,6 +4,7 @@ import { createSecureContext, type SecureContextOptions } from 'node:tls'
 import { decodePem } from '../../core/decode-text.ts'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import { limits } from '../../core/limits.ts'
+import { completeChain, parseCertificates } from '../../core/pem-certificates.ts'
 import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { keyExchangeGroups } from './key-exchange.ts'
@@ -44,6 +45,8 @@ export interface TlsFiles {
   readonly section?: string
   readonly certFile: string
   readonly keyFile: string
+  /** CAs from which the chain in `certFile` is completed. */
+  readonly chainFile?: string | undefined
   /** CAs for client certificates. If undefined, no client certificate is requested. */
   readonly clientCaFile?: string | undefined
   /** CRLs for client certificate chains. A CRL's issuer may be in `clientCaFile`, or be an intermediate CA that only the client sends. */
@@ -57,15 +60,22 @@ export interface TlsFiles {
 export async function readTlsFiles(files: TlsFiles, { clock, logger }: ClockAndLogger): Promise<LoadedTls> {
   const { section = 'mqtt.tls', certFile, clientCaFile, clientCrlFile } = files
   const source = { files, versions: await fileVersions(files) }
-  const cert = await readPem(files, 'certFile')
+  let cert = await readPem(files, 'certFile')
   const key = await readPem(files, 'keyFile')
-  const certificate = parseCertificate(files, 'certFile', cert)
+  const given = checkCertificates(files, 'certFile', cert)
+  const [certificate] = given
   if (!certificate.checkPrivateKey(parseKey(files, key))) {
     const what = `is not the key of the certificate in ${certFile}; use a matching certificate and key`
     throw unusable(files, 'keyFile', what)
   }
+  const validities = certificateValidities(`${section}.certFile`, given)
+  if (files.chainFile !== undefined) {
+    const authorities = checkCertificates(files, 'chainFile', await readPem(files, 'chainFile'))
+    const issuers = completeChain(given, authorities).slice(given.length)
+    if (issuers.length > 0) cert = [cert, ...issuers].join('\n')
+    validities.push(...certificateValidities(`${section}.chainFile`, issuers))
+  }
   const digest = createHash('sha256').update(cert)
-  const validities = certificateValidities(`${section}.certFile`, certificatesOf(cert))
   const options: Omit<LoadedTls, 'filesDigest' | 'validities' | 'source'> = {
     cert,
     key,
@@ -76,9 +86,9 @@ export async function readTlsFiles(files: TlsFiles, { clock, logger }: ClockAndL
   }
   if (clientCaFile !== undefined) {
     options.ca = await readPem(files, 'clientCaFile')
-    parseCertificate(files, 'clientCaFile', options.ca)
+    const authorities = checkCertificates(files, 'clientCaFile', options.ca)
     digest.update(options.ca)
-    validities.push(...certificateValidities(`${section}.clientCaFile`, certificatesOf(options.ca)))
+    validities.push(...certificateValidities(`${section}.clientCaFile`, authorities))
   }
   try {
     createSecureContext(options)
@@ -103,10 +113,11 @@ export async function readTlsFiles(files: TlsFiles, { clock, logger }: ClockAndL
 export async function fileVersions({
   certFile,
   keyFile,
+  chainFile,
   clientCaFile,
   clientCrlFile,
 }: TlsFiles): Promise<string> {
-  const paths = [certFile, keyFile, clientCaFile, clientCrlFile].filter(path => path !== undefined)
+  const paths = [certFile, keyFile, chainFile, clientCaFile, clientCrlFile].filter(path => path !== undefined)
   const versions = paths.map(path =>
     stat(path).then(({ ino, size, ctimeMs }) => `${ino} ${size} ${ctimeMs}`, systemErrorCode),
   )
@@ -118,11 +129,12 @@ type FileKey = Exclude<keyof TlsFiles, 'section'>
 async function readPem(files: TlsFiles, key: FileKey): Promise<string> {
   const path = files[key] ?? ''
   const bytesMax = key === 'clientCrlFile' ? CRL_BYTES_MAX : PEM_BYTES_MAX
+  let bytes: Buffer
   try {
     const stats = await stat(path)
     if (!stats.isFile() && !stats.isDirectory()) throw new Error('it is not a regular file')
     if (stats.size > bytesMax) throw new Error(`it is larger than the limit of ${bytesMax / MIB} MiB`)
-    return decodePem(await readFile(path))
+    bytes = await readFile(path)
   } catch (error) {
     const code = systemErrorCode(error)
     const what =
@@ -131,28 +143,32 @@ async function readPem(files: TlsFiles, key: FileKey): Promise<string> {
         : `cannot be read (${code ?? errorMessage(error)}); give the path of a PEM file that this process may read`
     throw unusable(files, key, what, error)
   }
-}
-
-function parseCertificate(files: TlsFiles, key: FileKey, pem: string): X509Certificate {
   try {
-    return new X509Certificate(pem)
+    return decodePem(bytes)
   } catch (error) {
-    const what = 'is not a certificate; give a PEM file that begins with BEGIN CERTIFICATE'
-    throw unusable(files, key, what, error)
+    throw unusable(files, key, `is not PEM text: ${errorMessage(error)}`, error)
   }
 }
 
-/** Parses the certificates of a PEM file. It skips a damaged or commented-out one, which OpenSSL does not trust either. */
+function checkCertificates(
+  files: TlsFiles,
+  key: FileKey,
+  pem: string,
+): [X509Certificate, ...X509Certificate[]] {
+  let certificates: X509Certificate[]
+  try {
+    certificates = certificatesOf(pem)
+  } catch (error) {
+    throw unusable(files, key, errorMessage(error), error)
+  }
+  const [first, ...others] = certificates
+  if (first !== undefined) return [first, ...others]
+  throw unusable(files, key, 'is not a certificate; give a PEM file that begins with BEGIN CERTIFICATE')
+}
+
+/** Throws like `parseCertificates`. */
 export function certificatesOf(pem: string): X509Certificate[] {
-  return (
-    pem.match(/^\ufeff?-----BEGIN [A-Z0-9 ]*CERTIFICATE-----[^-]*-----END [A-Z0-9 ]*-----/gm) ?? []
-  ).flatMap(block => {
-    try {
-      return new X509Certificate(block)
-    } catch {
-      return []
-    }
-  })
+  return parseCertificates(pem, X509Certificate)
 }
 
 /** Parses each CRL separately, because Node loads only the first of a PEM string. Throws if any is damaged. */

@@ -79,7 +79,7 @@ describeBothEngines('TLS listener', engine => {
       [
         { ...tls, certFile: binary },
         'certFile',
-        /cannot be read \(the file is in binary DER format; convert it/,
+        /is not PEM text: the file is in binary DER format; convert it/,
       ],
       [{ ...tls, certFile: tls.keyFile }, 'certFile', /is not a certificate/],
       [{ ...tls, keyFile: garbage }, 'keyFile', /is not a private key/],

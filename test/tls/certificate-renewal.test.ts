@@ -77,8 +77,14 @@ describe('changed TLS files', function () {
     for (const [write, fault] of [
       [() => rmSync(tls.certFile), /does not exist/],
       [() => writeFileSync(tls.certFile, ''), /is not a certificate/],
-      [() => writeFileSync(tls.certFile, chain.slice(0, -100)), /is not the key of/],
-      [() => writeFileSync(tls.keyFile, renewed.key), /rejected by OpenSSL/],
+      [() => writeFileSync(tls.certFile, renewed.cert), /is not the key of/],
+      [
+        () => {
+          writeFileSync(tls.certFile, chain.slice(0, -100))
+          writeFileSync(tls.keyFile, renewed.key)
+        },
+        /has no END line/,
+      ],
     ] as const) {
       write()
       await settle()

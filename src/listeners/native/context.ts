@@ -1,5 +1,6 @@
 import { createPrivateKey, type X509Certificate } from 'node:crypto'
 import { getCACertificates } from 'node:tls'
+import { completeChain } from '../../../core/pem-certificates.ts'
 import { certificatesOf, type LoadedTls } from '../tls-files.ts'
 import type { Addon, Context } from './addon.ts'
 
@@ -21,13 +22,5 @@ export function createContext(addon: Addon, tls: LoadedTls, requiresCertificate:
 function serverChain({ cert, ca }: LoadedTls): X509Certificate[] {
   const chain = certificatesOf(cert)
   if (chain.length > 1) return chain
-  const authorities = certificatesOf(ca ?? getCACertificates('extra').join('\n'))
-  // Of a CA's renewed certificates, prefer the one that expires last.
-  authorities.sort((a, b) => b.validToDate.getTime() - a.validToDate.getTime())
-  for (const link of chain) {
-    if (link.checkIssued(link)) break
-    const issuer = authorities.find(candidate => !chain.includes(candidate) && link.checkIssued(candidate))
-    if (issuer !== undefined) chain.push(issuer)
-  }
-  return chain
+  return completeChain(chain, certificatesOf(ca ?? getCACertificates('extra').join('\n')))
 }

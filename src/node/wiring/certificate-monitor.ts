@@ -118,9 +118,13 @@ export class CertificateMonitor {
   }
 }
 
-/** Ignores an unreadable file, which the component that uses it reports. */
+/** Ignores an unreadable or damaged file, which the component that uses it reports. */
 async function validitiesOf(key: string, reading: Promise<string | undefined>): Promise<Validity[]> {
-  const pem = (await reading.catch(() => undefined)) ?? ''
-  const count = pem.match(/-----BEGIN/g)?.length ?? 0
-  return count > TRUSTED_CAS_MAX ? [] : certificateValidities(key, certificatesOf(pem))
+  try {
+    const pem = (await reading) ?? ''
+    const count = pem.match(/-----BEGIN/g)?.length ?? 0
+    return count > TRUSTED_CAS_MAX ? [] : certificateValidities(key, certificatesOf(pem))
+  } catch {
+    return []
+  }
 }
