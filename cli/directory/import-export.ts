@@ -15,6 +15,7 @@ import {
   type TenantView,
 } from '../../src/schemas/admin/directory.ts'
 import type { ImportedRecords } from '../../src/auth/import/imported-records.ts'
+import { PBKDF2_DIGESTS } from '../../src/auth/password-hash.ts'
 import { assertWithinTenants } from '../../src/auth/tenants/tenant-constraints.ts'
 import type { AdminClient } from '../admin/admin-client.ts'
 import { adminClient, type AdminArguments } from '../admin/admin-options.ts'
@@ -40,8 +41,13 @@ export function addImportOptions(yargs: Argv<AdminArguments>) {
     .positional('file', { type: 'string', demandOption: true })
     .option('format', { choices: IMPORT_FORMATS, demandOption: true })
     .option('acl', { ...TEXT, describe: 'ACL file that goes with the password file (mosquitto)' })
-    .option('hash', { choices: ['bcrypt', 'sha256'] as const, describe: 'password hash algorithm (emqx)' })
+    .option('hash', {
+      choices: ['bcrypt', 'sha256', 'pbkdf2'] as const,
+      describe: 'password hash algorithm (emqx)',
+    })
     .option('salt-position', { choices: ['prefix', 'suffix'] as const, describe: 'for --hash sha256' })
+    .option('digest', { choices: PBKDF2_DIGESTS, describe: 'for --hash pbkdf2: the mac_fun of EMQX' })
+    .option('iterations', { ...TEXT, describe: 'for --hash pbkdf2' })
     .option('role', { ...LIST, describe: 'give every imported user this role' })
     .option('overwrite', toggle('replace existing users and roles'))
     .option('dry-run', toggle('validate and report, but write nothing'))

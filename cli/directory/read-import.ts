@@ -7,6 +7,8 @@ import { fromEmqx, type EmqxHash } from '../../src/auth/import/from-emqx.ts'
 import { fromGrapevine } from '../../src/auth/import/from-grapevine.ts'
 import { fromMosquitto } from '../../src/auth/import/from-mosquitto.ts'
 import { ImportedRecords } from '../../src/auth/import/imported-records.ts'
+import { ITERATIONS_MAX } from '../../src/auth/password-hash.ts'
+import { wholeNumber } from '../admin/admin-options.ts'
 
 export const IMPORT_FORMATS = ['mosquitto', 'dynsec', 'emqx', 'grapevine'] as const
 
@@ -14,7 +16,9 @@ export interface ImportSource {
   readonly file: string
   readonly format: (typeof IMPORT_FORMATS)[number]
   readonly acl?: string | undefined
-  readonly hash?: 'bcrypt' | 'sha256' | undefined
+  readonly hash?: 'bcrypt' | 'sha256' | 'pbkdf2' | undefined
+  readonly digest?: string | undefined
+  readonly iterations?: string | undefined
   readonly 'salt-position'?: 'prefix' | 'suffix' | undefined
   readonly role?: readonly string[] | undefined
 }
@@ -27,8 +31,11 @@ export async function readImport(
 ): Promise<ImportedRecords> {
   const { file, format, acl, role = [] } = source
   if (acl !== undefined && format !== 'mosquitto') throw new Error('--acl is only for --format mosquitto')
-  if ((source.hash ?? source['salt-position']) !== undefined && format !== 'emqx')
-    throw new Error('--hash and --salt-position are only for --format emqx')
+  if (
+    (source.hash ?? source['salt-position'] ?? source.digest ?? source.iterations) !== undefined &&
+    format !== 'emqx'
+  )
+    throw new Error('--hash, --salt-position, --digest and --iterations are only for --format emqx')
   if ((await stat(file)).size > LINE_FILE_BYTES_MAX)
     throw directoryFull(
       `${directoryLimits.records.users} users and ${directoryLimits.totalBytes / 2 ** 20} MiB`,
@@ -47,8 +54,19 @@ export async function readImport(
   return records
 }
 
-function emqxHashOf({ hash, 'salt-position': position }: ImportSource): EmqxHash | undefined {
+function emqxHashOf({
+  hash,
+  'salt-position': position,
+  digest,
+  iterations,
+}: ImportSource): EmqxHash | undefined {
+  if (hash === 'pbkdf2')
+    return position !== undefined || digest === undefined || iterations === undefined
+      ? undefined
+      : `$pbkdf2$${digest}$${wholeNumber('iterations', iterations, 1, ITERATIONS_MAX)}`
+  if ((digest ?? iterations) !== undefined)
+    throw new Error('--digest and --iterations are only for --hash pbkdf2')
   if (hash === 'bcrypt' && position === undefined) return hash
-  if (hash === 'sha256' && position !== undefined) return position
+  if (hash === 'sha256' && position !== undefined) return `$sha256$${position}`
   return undefined
 }

@@ -5,21 +5,21 @@
  *    user <user name>                               starts the `topic` lines of a user
  *    pattern [read|write|readwrite|deny] <filter>   for all clients; %c is the client id, %u the user name
  *
- * Patterns apply only if none of the user's own lines decides. Unlike in Mosquitto, %u grants nothing to a user name with `/`.
+ * Patterns apply only if none of the user's own lines decides. As in Mosquitto 2.1, a placeholder grants nothing to a name with `/`.
  */
 import type { Hash } from 'node:crypto'
 import type { AccessClient } from '../../core/ports/access-policy.ts'
 import { tenantOfTopic } from '../../core/directory/tenant-names.ts'
+import { errorMessage } from '../../core/errors.ts'
 import { hasWildcard, isReservedTopic, topicFilterFault } from '../../core/topic.ts'
-import { AclWarnings } from './acl-warnings.ts'
+import { AclWarnings, MOSQUITTO_PLACEHOLDER, type AclContext } from './acl-warnings.ts'
 import { forEachAuthLine, lineError, type AuthFile } from './auth-file.ts'
-import { CLIENT_ID, compileRule, USERNAME } from './matcher/acl-rule.ts'
+import { BOTH_PLACEHOLDERS, CLIENT_ID, compileRule, USERNAME } from './matcher/acl-rule.ts'
+import { overlap } from './matcher/filter-relations.ts'
 import { RuleMatcher } from './matcher/rule-matcher.ts'
 import { DELAY, PUBLISH, READ, type RuleSource } from './rule-source.ts'
 
 const ACTIONS = { read: READ, write: PUBLISH, readwrite: READ | PUBLISH, deny: READ | PUBLISH }
-/** The user a/b must not get access to a subtree of the user a. */
-const SINGLE_LEVEL = [USERNAME]
 
 interface Pattern {
   readonly filter: string
@@ -58,7 +58,7 @@ export class AclFile implements RuleSource {
         isAllowed,
         actions: ACTIONS[permission],
         filter: isPattern ? filter.replaceAll('%u', USERNAME).replaceAll('%c', CLIENT_ID) : filter,
-        singleLevel: isAllowed ? SINGLE_LEVEL : undefined,
+        singleLevel: isAllowed ? BOTH_PLACEHOLDERS : undefined, // a/b must not reach the subtree of a
       }),
     )
   }
@@ -105,33 +105,62 @@ export async function loadAclFile(
   warnings = new AclWarnings({}),
 ): Promise<AclFile> {
   const acl = new AclFile()
+  const anonymous: (readonly [AclLine, number])[] = []
   await forEachAclRule(aclFileAt(path, digest), (line, number) => {
     acl.add(line)
     check(line, number, warnings)
+    if (warnings.context.hasAnonymous === false && !line.isPattern && line.user === undefined)
+      anonymous.push([line, number])
   })
+  checkAnonymousDenials(anonymous, warnings)
   return acl
+}
+
+/** Returns why a node would refuse the file, if it would. */
+export async function aclFileFault(path: string, context: AclContext): Promise<string | undefined> {
+  const warnings = new AclWarnings(context)
+  try {
+    await loadAclFile(path, undefined, warnings)
+  } catch (error) {
+    return errorMessage(error)
+  }
+  return warnings.denial && `line ${warnings.denial.line} of the ACL: ${warnings.denial.problem}`
 }
 
 function check({ filter, permission, isPattern, user }: AclLine, line: number, warnings: AclWarnings): void {
   const isAllowed = permission !== 'deny'
   warnings.checkTopic(line, filter, isAllowed)
   if (isPattern ? filter.includes('%u') : user !== undefined) warnings.checkUse(line, isAllowed)
-  if (!isPattern && user !== undefined) warnings.checkUser(line, user)
-  if (!isPattern && /%[cu]/.test(filter))
-    warnings.add(line, '%c and %u are literal text in a topic line; use a pattern line')
+  if (!isPattern && user !== undefined) warnings.checkUser(line, user, isAllowed)
+  if (!isPattern && MOSQUITTO_PLACEHOLDER.test(filter))
+    warnings.addIneffective(line, isAllowed, '%c and %u are literal text in a topic line; use a pattern line')
   if (isPattern && user !== undefined && isAllowed && !/%[cu]/.test(filter))
     warnings.add(
       line,
       'a pattern applies to all clients; use a topic line, or move it before the first user line',
     )
-  if (!isPattern && user === undefined && !isAllowed && warnings.context.hasAnonymous === false)
-    warnings.add(
-      line,
-      'a topic line before any user line applies only to clients without a user name; use a pattern line',
-    )
-  if (filter.includes('${')) warnings.add(line, '${…} is literal text; use %c or %u in a pattern line')
+  if (filter.includes('${'))
+    warnings.addIneffective(line, isAllowed, '${…} is literal text; use %c or %u in a pattern line')
   if (permission === 'write' && isReservedTopic(filter))
     warnings.add(line, 'no client can publish below $SYS; remove the rule')
+}
+
+/**
+ * Checks the `topic` lines before the first `user` line, on a node without anonymous clients. A denial that narrows a grant among
+ * them is meant for anonymous clients, and must not keep an operator from turning those off.
+ */
+function checkAnonymousDenials(lines: readonly (readonly [AclLine, number])[], warnings: AclWarnings): void {
+  const grants = lines.flatMap(([{ permission, filter }]) =>
+    permission === 'deny' ? [] : [filter.split('/')],
+  )
+  const problem =
+    'a topic line before any user line applies only to clients without a user name; use a pattern line'
+  for (const [{ permission, filter }, number] of lines) {
+    if (permission !== 'deny') continue
+    const denied = filter.split('/')
+    if (grants.some(granted => overlap(granted, denied))) warnings.add(number, problem)
+    else warnings.addIneffective(number, false, problem)
+  }
 }
 
 /** Rejects like `loadAclFile`. */

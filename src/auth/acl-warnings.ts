@@ -1,8 +1,14 @@
-/** Reports the ACL rules that cannot work as written. For a file, that happens at startup, at a reload and in `grapevine config check`. */
+/**
+ * Collects the ACL rules that cannot work as written. Such a grant opens nothing, and causes a warning. Such a denial leaves open what
+ * the operator meant to close, so its file or role is refused.
+ */
 import { tenantOfName } from '../../core/directory/tenant-names.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 
 const LOGGED_LINES_MAX = 20
+
+/** Finds `%u` and `%c`, but no percent-encoded byte such as `%c3`. */
+export const MOSQUITTO_PLACEHOLDER = /%u|%c(?![\da-f])/
 
 /** The settings outside the file that change what its rules do. */
 export interface AclContext {
@@ -36,16 +42,25 @@ export class LineNotes {
 /** The checks that the formats share. */
 export class AclWarnings extends LineNotes {
   readonly context: AclContext
+  /** The first denial that cannot work. */
+  denial: { readonly line: number; readonly problem: string } | undefined
 
   constructor(context: AclContext) {
     super()
     this.context = context
   }
 
+  addIneffective(line: number, isAllowed: boolean, problem: string): void {
+    this.add(line, problem)
+    if (!isAllowed && line < (this.denial?.line ?? Infinity))
+      this.denial = { line, problem: `the denial cannot work: ${problem}` }
+  }
+
   checkTopic(line: number, filter: string, isAllowed: boolean): void {
     if (filter.startsWith('$share/'))
-      this.add(
+      this.addIneffective(
         line,
+        isAllowed,
         'a shared subscription is checked without $share/GROUP/; remove that prefix from the rule',
       )
     if (isAllowed && filter.startsWith('$delayed/'))
@@ -65,9 +80,13 @@ export class AclWarnings extends LineNotes {
     )
   }
 
-  checkUser(line: number, name: string): void {
+  checkUser(line: number, name: string, isAllowed: boolean): void {
     if (this.context.hasTenants === true && tenantOfName(name) !== undefined)
-      this.add(line, "the file does not apply to a tenant's users; give them a role instead")
+      this.addIneffective(
+        line,
+        isAllowed,
+        "the file does not apply to a tenant's users; give them a role instead",
+      )
   }
 
   log(logger: Logger, place: { aclFile: string } | { role: string }): void {

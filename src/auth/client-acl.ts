@@ -205,7 +205,7 @@ export function flagOf(value: unknown): boolean | null {
 
 /**
  * Replaces each `${…}`. If a value is missing, empty or contains a wildcard, an allow rule yields undefined and a deny
- * rule gets `#` at that level. An allow rule also yields undefined for a user name with `/`, and if the client id begins the topic with `$`.
+ * rule gets `#` at that level. An allow rule also yields undefined for a user name or client id with `/`, and if the client id begins the topic with `$`.
  */
 export function resolvePlaceholders(
   topic: string,
@@ -220,11 +220,10 @@ export function resolvePlaceholders(
       continue
     }
     const value = values.get(part) ?? ''
-    // The user a/b must not get access to a subtree of the user a, nor the client `$queue` to all queues.
+    // The name a/b must not get access to a subtree of the name a, nor the client `$queue` to all queues.
     const isTooWide =
-      part === 'username'
-        ? value.includes('/')
-        : part === 'clientid' && filter === '' && value.startsWith('$')
+      (SHARED_VALUES.has(part) && value.includes('/')) ||
+      (part === 'clientid' && filter === '' && value.startsWith('$'))
     if (value === '' || hasWildcard(value) || (isAllowed && isTooWide))
       return isAllowed ? undefined : widened(filter)
     filter += value

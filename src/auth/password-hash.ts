@@ -1,6 +1,6 @@
 /**
  * Password hashes. A password file has those that `mosquitto_passwd` writes: `$7$` (PBKDF2-SHA512), `$6$` (SHA-512) and `$argon2id$`. Other
- * stores also have bcrypt, salted SHA-256 and `$gv1$`, the SHA-256 of a generated secret. PBKDF2, Argon2 and bcrypt run in the thread pool.
+ * stores also have bcrypt, salted SHA-256, `$pbkdf2$` with other digests, and `$gv1$`, the SHA-256 of a generated secret. PBKDF2, Argon2 and bcrypt run in the thread pool.
  */
 import * as crypto from 'node:crypto'
 import { promisify } from 'node:util'
@@ -23,7 +23,13 @@ interface Sha256Hash {
 }
 
 type MosquittoHash =
-  | { readonly type: 'pbkdf2'; readonly iterations: number; readonly salt: Buffer; readonly key: Buffer }
+  | {
+      readonly type: 'pbkdf2'
+      readonly digest: string
+      readonly iterations: number
+      readonly salt: Buffer
+      readonly key: Buffer
+    }
   | { readonly type: 'sha512'; readonly salt: Buffer; readonly key: Buffer }
   | {
       readonly type: 'argon2id'
@@ -35,6 +41,7 @@ type MosquittoHash =
     }
 
 export const ITERATIONS_MAX = 10_000_000
+export const PBKDF2_DIGESTS = ['sha1', 'sha224', 'sha256', 'sha384', 'sha512'] as const
 /** PBKDF2 iterations of a new hash. They cost about 10 ms of CPU for each login that is not cached. */
 export const NEW_HASH_ITERATIONS = 10_000
 /** One login at this cost takes about a second of CPU. */
@@ -73,6 +80,16 @@ export function parseStoredHash(text: string): PasswordHash | string {
     if (hex === undefined || salt === undefined) return damaged
     return { type, salt, isSaltFirst: position === 'prefix', key: Buffer.from(hex, 'hex') }
   }
+  if (type === 'pbkdf2') {
+    const [, name, count = '', saltText = '', hex] =
+      /^\$pbkdf2\$(\w+)\$(\d+)\$([^$]*)\$((?:[\da-fA-F]{2}){16,128})$/.exec(text) ?? []
+    const digest = PBKDF2_DIGESTS.find(known => known === name)
+    const iterations = countOf(count, 1, ITERATIONS_MAX)
+    const salt = fromBase64(saltText)
+    if (digest === undefined || hex === undefined || salt === undefined) return damaged
+    if (iterations === undefined) return `the iterations of the hash must be 1 to ${ITERATIONS_MAX}`
+    return { type, digest, iterations, salt, key: Buffer.from(hex, 'hex') }
+  }
   if (['2a', '2b', '2y'].includes(type)) {
     const cost = /^\$2.\$(\d\d)\$[./A-Za-z\d]{53}$/.exec(text)?.[1]
     if (cost === undefined) return damaged
@@ -81,7 +98,7 @@ export function parseStoredHash(text: string): PasswordHash | string {
       : `the bcrypt cost must be 4 to ${BCRYPT_COST_MAX}`
   }
   if (!['7', '6', 'argon2id'].includes(type))
-    return 'the password hash is in none of the formats $7$, $6$, $argon2id$, $2a$, $2b$, $2y$, $sha256$ and $gv1$'
+    return 'the password hash is in none of the formats $7$, $6$, $argon2id$, $2a$, $2b$, $2y$, $sha256$, $pbkdf2$ and $gv1$'
   const hash = parsePasswordHash(text)
   return hash === DAMAGED ? damaged : hash
 }
@@ -128,7 +145,7 @@ function keyOf(hash: MosquittoHash, password: Uint8Array): Promise<Buffer> | Buf
   const { salt, key } = hash
   switch (hash.type) {
     case 'pbkdf2':
-      return pbkdf2(password, salt, hash.iterations, key.length, 'sha512')
+      return pbkdf2(password, salt, hash.iterations, key.length, hash.digest)
     case 'sha512':
       return crypto.createHash('sha512').update(password).update(salt).digest()
     case 'argon2id':
@@ -150,7 +167,7 @@ function parsePbkdf2([count = '', saltText = '', keyText = '', ...others]: reado
   const key = fromBase64(keyText)
   if (iterations === undefined) return `the iterations of the hash must be 1 to ${ITERATIONS_MAX}`
   if (!salt?.length || key?.length !== KEY_BYTES || others.length > 0) return DAMAGED
-  return { type: 'pbkdf2', iterations, salt, key }
+  return { type: 'pbkdf2', digest: 'sha512', iterations, salt, key }
 }
 
 function parseSha512([saltText = '', keyText = '', ...others]: readonly string[]): PasswordHash | string {

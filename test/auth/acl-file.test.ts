@@ -58,7 +58,7 @@ describe('ACL file', () => {
     )
   })
 
-  it('grants no extra access for wildcards, slashes or placeholders in a user name, or for wildcards in a client id', async () => {
+  it('grants no extra access for wildcards, slashes or placeholders in a user name, or in a client id', async () => {
     const patterns = 'pattern readwrite u/%u/#\npattern readwrite c/%c\n'
     const widened: readonly (readonly [string | undefined, string, string])[] = [
       ['+', 'c1', 'u/other/x'],
@@ -66,6 +66,7 @@ describe('ACL file', () => {
       ['other/x', 'c1', 'u/other/x/y'],
       ['a', '+', 'c/other'],
       ['a', '#', 'c/other'],
+      ['a', 'other/x', 'c/other/x'],
       ['%c', 'other', 'u/other/x'],
       [undefined, 'c1', 'u//x'],
       [undefined, 'c1', 'u/undefined/x'],

@@ -1,7 +1,10 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { loadAcl, type AclSettings } from '../../src/auth/load-acl.ts'
+import { aclFileAt, loadAclFile } from '../../src/auth/acl-file.ts'
+import { AclWarnings } from '../../src/auth/acl-warnings.ts'
+import { loadAclConf } from '../../src/auth/emqx/acl-conf.ts'
+import type { AclSettings } from '../../src/auth/load-acl.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 import type { RuleSource } from '../../src/auth/rule-source.ts'
 
@@ -19,6 +22,11 @@ export async function withAclFile<Result>(
   }
 }
 
+/** Unlike a node, it accepts a denial that cannot work, so that generated files can have any order of rules. */
 export function aclOf(aclFormat: AclSettings['aclFormat'], text: string): Promise<RuleSource> {
-  return withAclFile(text, async aclFile => (await loadAcl({ aclFile, aclFormat }, silentLogger))!)
+  return withAclFile(text, (path): Promise<RuleSource> =>
+    aclFormat === 'emqx'
+      ? loadAclConf(aclFileAt(path), silentLogger, new AclWarnings({}))
+      : loadAclFile(path),
+  )
 }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import type { DirectoryHead } from '../../core/ports/directory.ts'
 import type { LogEventFields, Logger } from '../../core/ports/logger.ts'
+import { roleRecordFault } from '../../src/auth/directory/record-faults.ts'
 import { configSchema } from '../../src/config/schema.ts'
 import { fileFaults } from '../../src/node/wiring/file-faults.ts'
 import { loadAccess } from '../../src/node/wiring/load-access.ts'
@@ -17,7 +18,7 @@ const OPEN = { anonymous: true }
 /** Verifies user names, and supplies no ACLs. Its file is empty. */
 const PASSWORDS = { passwordFile: '' }
 
-/** Returns the warnings of `grapevine config check` about the ACL file, as `LINES: TEXT`. */
+/** Returns the warnings of `grapevine config check` about the ACL file as `LINES: TEXT`, or its refusal as `refused LINE: TEXT`. */
 function warningsOf(aclFormat: string, text: string, sources: object): Promise<string[]> {
   return withAclFile('', passwordFile =>
     withAclFile(text, async aclFile => {
@@ -29,8 +30,8 @@ function warningsOf(aclFormat: string, text: string, sources: object): Promise<s
         },
       }
       const auth = { ...(sources === PASSWORDS ? { passwordFile } : sources), aclFile, aclFormat }
-      assert.deepEqual(await fileFaults(configSchema.parse({ auth }), logger), [])
-      return warnings
+      const faults = await fileFaults(configSchema.parse({ auth }), logger)
+      return faults.length > 0 ? faults.map(fault => fault.replace(`${aclFile} line`, 'refused')) : warnings
     }),
   )
 }
@@ -70,20 +71,46 @@ describe('the check of an acl.conf', () => {
   rule('{deny, all, all, ["#"]}.', SERVICE, /^1: .* overrides what the service/, /^2: .* even if the service/)
   itWarns('emqx', '{allow, all}.', SERVICE, /^1: .* "ignore" denies/)
   itWarns('emqx', '{allow, all}.', OPEN)
-  itWarns('emqx', '{allow, all}.\n{deny, all, all, ["a"]}.', OPEN, /^2: no rule after/)
-  rule('{allow, all, all, ["a/#"]}.\n{deny, {client, "c"}, publish, ["a/b"]}.', OPEN, /^2: an earlier rule/)
+  itWarns('emqx', '{allow, all}.\n{deny, all, all, ["a"]}.', OPEN, /^refused 2: .* no rule after/)
+  itWarns('emqx', '{allow, all}.\n{deny, all}.', OPEN, /^refused 2: .* no rule after/)
+  itWarns('emqx', '{deny, all}.\n{deny, all, all, ["a"]}.\n{allow, all}.', OPEN, /^2,3: no rule after/)
+  itWarns('emqx', '{deny, all}.\n{deny, all, all, ["a"]}.', { directory: true }, /^refused 2: /)
+  rule(
+    '{deny, {user, "acme:u"}, all, ["a"]}.',
+    { directory: true, tenants: true },
+    /^refused 1: .* give them a role/,
+  )
+  rule('{deny, {\'or\', []}, all, ["a"]}.', OPEN, /^refused 1: .* conditions is empty/)
+  for (const [granted, denied] of [
+    ['all, all, ["d/${clientid}/#"]', 'all, publish, ["d/${clientid}/config"]'],
+    ['all, all, ["#"]', 'all, all, ["+/secret"]'],
+    ['all, all, ["#"]', '{client, "c"}, all, ["#"]'],
+    ['all, publish, ["a/#"]}. {allow, all, subscribe, ["a/#"]', 'all, all, ["a/b"]'],
+  ])
+    rule(`{allow, ${granted}}.\n{deny, ${denied}}.`, OPEN, /^refused 2: .* move this rule up/)
+  rule('{allow, all, all, ["#"]}.\n{deny, all, all, ["#"]}.', OPEN)
+  rule('{allow, all, subscribe, ["a/#"]}.\n{deny, all, all, ["a/#"]}.', OPEN)
+  rule('{allow, all, subscribe, [{eq, "a/#"}]}.\n{deny, all, subscribe, ["a/#"]}.', OPEN)
+  rule('{deny, all, publish, ["a/#"]}.\n{allow, all, publish, ["a/b"]}.', OPEN, /^2: an earlier rule/)
+  rule('{allow, all, subscribe, ["$share/g/a"]}.', OPEN, /^1: .* without \$share/)
+  rule('{deny, all, publish, ["caf%c3%a9"]}.', OPEN)
+  rule(
+    '{allow, all, all, ["a/#"]}.\n{deny, {client, "c"}, publish, ["a/b"]}.',
+    OPEN,
+    /^refused 2: .* an earlier rule/,
+  )
   rule('{deny, all, all, ["a/b"]}.\n{allow, all, all, ["a/#"]}.', OPEN, /^1: .* wider subscription/)
   rule('{deny, all, all, ["$SYS/#", {eq, "#"}]}.\n{allow, all, all, ["#"]}.', OPEN)
-  rule('{deny, all, subscribe, ["$share/g/a"]}.', OPEN, /^1: .* without \$share/)
+  rule('{deny, all, subscribe, ["$share/g/a"]}.', OPEN, /^refused 1: .* without \$share/)
   rule('{allow, all, publish, ["$delayed/#"]}.', OPEN, /^1: .* needs a rule that allows TOPIC/)
   rule('{deny, all, publish, ["$delayed/#"]}.', OPEN, /^1: the rule denies delayed publishing/)
   rule('{allow, all, all, ["$SYS/#"]}.', OPEN, /^1: no client can publish below \$SYS/)
-  rule('{deny, all, publish, [{eq, "a/#"}]}.', OPEN, /^1: the rule matches no operation/)
-  rule('{deny, all, all, []}.', OPEN, /^1: the list of topics is empty/)
+  rule('{deny, all, publish, [{eq, "a/#"}]}.', OPEN, /^refused 1: .* the rule matches no operation/)
+  rule('{deny, all, all, []}.', OPEN, /^refused 1: .* the list of topics is empty/)
   rule('{allow, all, {subscribe, [{retain, false}]}, ["a"]}.', OPEN, /^1: retain has no effect/)
   rule('{allow, all, all, ["a/%c"]}.', OPEN, /^1: %u and %c are replaced/)
   for (const topic of ['"a-%c"', '"${clientid"', '{eq, "${clientid}"}'])
-    rule(`{deny, all, all, [${topic}]}.`, OPEN, /^1: a placeholder is taken as literal text/)
+    rule(`{deny, all, all, [${topic}]}.`, OPEN, /^refused 1: .* a placeholder is taken as literal text/)
 })
 
 describe("the check of Mosquitto's ACL file", () => {
@@ -95,10 +122,18 @@ describe("the check of Mosquitto's ACL file", () => {
     /^3,4: a listener verifies no user names/,
   )
   itWarns('mosquitto', 'pattern read a\nuser u\npattern #', PASSWORDS, /^3: .* applies to all clients/)
-  itWarns('mosquitto', 'topic deny a\npattern #', PASSWORDS, /^1: .* only to clients without a user name/)
-  itWarns('mosquitto', 'topic deny a/%u', OPEN, /^1: %c and %u are literal text/)
+  itWarns(
+    'mosquitto',
+    'topic deny a\npattern #',
+    PASSWORDS,
+    /^refused 1: .* only to clients without a user name/,
+  )
+  itWarns('mosquitto', 'topic deny a/b\ntopic a/#', PASSWORDS, /^1: .* only to clients without a user name/)
+  itWarns('mosquitto', 'topic a/%u', OPEN, /^1: %c and %u are literal text/)
+  itWarns('mosquitto', 'pattern #\npattern deny a/${clientid}', OPEN, /^refused 2: .* is literal text/)
+  itWarns('mosquitto', 'topic deny a/%u', OPEN, /^refused 1: .* %c and %u are literal text/)
   itWarns('mosquitto', 'pattern a/${clientid}', OPEN, /^1: .* is literal text/)
-  itWarns('mosquitto', 'topic deny $share/g/#', OPEN, /^1: .* without \$share/)
+  itWarns('mosquitto', 'topic deny $share/g/#', OPEN, /^refused 1: .* without \$share/)
   itWarns('mosquitto', 'topic write $SYS/a', OPEN, /^1: no client can publish/)
 })
 
@@ -153,7 +188,41 @@ describe('the check of settings that come from EMQX', () => {
 })
 
 describe('the check of a role', () => {
-  it('names the rules that cannot work when the node loads the role', () => {
+  const deny = (topic: string, action = 'all') => ({ permission: 'deny', action, topic })
+  const allow = (topic: string, action = 'all') => ({ permission: 'allow', action, topic })
+
+  it('refuses to write a denial that cannot work, and names the rule and the remedy', () => {
+    for (const [rule, remedy] of [
+      [deny('$share/g/a'), /remove that prefix/],
+      [deny('$share/g/a', 'publishClientReceive'), /remove that prefix/],
+      [deny('eq a/#', 'publish'), /remove its eq/],
+      [deny('eq a/${username}'), /not in an eq/],
+      [deny('a/%u'), /write \$\{username\}/],
+      [deny('a/%c', 'subscribeLiteral'), /Literal rule/],
+      [deny('own/${clientid}/config', 'publish'), /move this rule up/],
+      [{ permission: 'deny', action: 'all', topics: [] }, /is empty/],
+    ] as const) {
+      const fault = roleRecordFault({ acl: [allow('own/${clientid}/#'), rule] }) ?? ''
+      assert.match(fault, /^rule 2, .*: the denial cannot work/)
+      assert.match(fault, remedy)
+    }
+  })
+
+  it('accepts the denials that work, and a grant that does not', () => {
+    const acl = [
+      deny('$share/g/a', 'subscribePattern'),
+      deny('a/${username}/b'),
+      allow('a/#', 'subscribe'),
+      { ...allow('r', 'publish'), retain: false },
+      deny('a/#'),
+      deny('r', 'publish'),
+      allow('$share/g/a'),
+      deny('#'),
+    ]
+    assert.equal(roleRecordFault({ acl }), undefined)
+  })
+
+  it('loads a stored role, and names the rules that cannot work', () => {
     const places: unknown[] = []
     const logger: Logger = {
       ...silentLogger,

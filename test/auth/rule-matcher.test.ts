@@ -160,14 +160,37 @@ describe('the rule matcher', () => {
     await fc.assert(property, { numRuns: 30 })
   })
 
-  it('finds a readable topic below any wildcard, also if the client id spans several levels', async () => {
+  it('finds a readable topic below any wildcard, with a placeholder', async () => {
     const others = ['a', 'b', 'c', 'd', 'e'].map(level => `pattern read x/%c/${level}\n`).join('')
-    const rights = new CachedRights([await aclOf('mosquitto', others)], { clientId: 'p/q', username: 'u' })
-    const filters = ['#', 'x/+/q/e', 'x/p/+/e', 'x/p/#', 'x/p/q/+', 'x/p/q/e', 'x/+/e', 'x/p/r/#', 'x/p/+/f']
+    const rights = new CachedRights([await aclOf('mosquitto', others)], { clientId: 'p', username: 'u' })
+    const filters = ['#', 'x/+/e', '+/p/e', 'x/p/#', 'x/p/+', 'x/p/e', 'x/e', 'x/r/#', 'x/+/f']
     assert.deepEqual(
       filters.filter(filter => rights.mayReadSome(filter)),
       filters.slice(0, 6),
     )
+  })
+
+  it('grants nothing through a client id with a slash, and still denies through it, in every format', async () => {
+    const client = { clientId: 'oven/command', username: 'u' }
+    const acl = [
+      { permission: 'deny', action: 'all', topic: 'open/${clientid}' },
+      { permission: 'allow', action: 'all', topics: ['devices/${clientid}', 'd-${clientid}', 'open/#'] },
+    ]
+    const conf =
+      '{deny, all, all, ["open/%c"]}. {allow, all, all, ["devices/%c", "d-${clientid}", "open/#"]}.'
+    for (const sources of [
+      [await aclOf('mosquitto', 'pattern deny open/%c\npattern devices/%c\npattern d-%c\npattern open/#')],
+      [await aclOf('emqx', conf)],
+      sourcesOf([sharedAclOf(acl)]),
+      [ClientAcl.parse(acl, client)],
+    ]) {
+      const rights = new CachedRights(sources, client)
+      const names = ['devices/oven/command', 'd-oven/command', 'open/oven/command', 'open/oven']
+      assert.deepEqual(
+        names.filter(topic => rights.mayRead(topic) || rights.mayWrite(topic, 0, false)),
+        ['open/oven'],
+      )
+    }
   })
 
   it('does not let the client id $queue turn a leading placeholder into access to all queues', async () => {

@@ -35,15 +35,22 @@ const assigned = (key: string, names: string[], minLength = 0) =>
   fc
     .shuffledSubarray(names, { minLength })
     .chain(chosen => fc.tuple(...chosen.map(name => fc.record({ [key]: fc.constant(name), priority }))))
-const acls = fc.uniqueArray(
-  fc.record({
-    acltype: fc.constantFrom(...DYNSEC_ACTIONS, 'subscribePattern', 'publishClientReceive'),
-    topic: fc.constantFrom(...PATTERNS),
-    allow: fc.constantFrom(true, true, false),
-    priority,
-  }),
-  { minLength: 4, maxLength: 16, selector: ({ acltype, topic }) => acltype + topic },
-)
+const acls = fc
+  .uniqueArray(
+    fc.record({
+      acltype: fc.constantFrom(...DYNSEC_ACTIONS, 'subscribePattern', 'publishClientReceive'),
+      topic: fc.constantFrom(...PATTERNS),
+      allow: fc.constantFrom(true, true, false),
+      priority,
+    }),
+    { minLength: 4, maxLength: 16, selector: ({ acltype, topic }) => acltype + topic },
+  )
+  // The import refuses these denials, which match no topic in Mosquitto either.
+  .map(list =>
+    list.filter(
+      ({ acltype, topic, allow }) => allow || !(acltype.startsWith('publish') && topic.startsWith('$share/')),
+    ),
+  )
 const contents = fc.record({
   roles: fc.tuple(...ROLES.map(name => fc.record({ rolename: fc.constant(name), acls }))),
   clients: fc.tuple(

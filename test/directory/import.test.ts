@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { hash } from 'node:crypto'
+import { hash, pbkdf2Sync } from 'node:crypto'
 import { readFile, truncate, writeFile } from 'node:fs/promises'
 import { hash as bcrypt } from '@node-rs/bcrypt'
-import { isPasswordOf, parseStoredHash } from '../../src/auth/password-hash.ts'
+import { hashPassword, isPasswordOf, parseStoredHash } from '../../src/auth/password-hash.ts'
 import { readImport, type ImportSource } from '../../cli/directory/read-import.ts'
 import type { UserRecord } from '../../core/ports/directory.ts'
 import { runCli } from '../cli/run-cli.ts'
@@ -81,12 +81,13 @@ describe('grapevine users import', function () {
       { acltype: 'publishClientSend', topic: 'a/%u', priority: 2, allow: true },
     ]
     const file = {
+      changeIndex: 1,
       defaultACLAccess: { publishClientReceive: true, unsubscribe: true },
       clients: [{ username: 'ann', clientid: 'lamp', disabled: true }],
       groups: [{ groupname: 'all', roles: [{ rolename: 'anonymous' }], clients: [{ username: 'ann' }] }],
       roles: [{ rolename: 'anonymous', acls }],
     }
-    const { users, roles, notes } = await read(file, DYNSEC)
+    const { users, roles } = await read(file, DYNSEC)
     assert.partialDeepStrictEqual(users.get('ann'), {
       roles: ['dynsec-anonymous'],
       clientIds: ['lamp'],
@@ -100,7 +101,55 @@ describe('grapevine users import', function () {
       allow('a/#', 'subscribePattern'),
     ]
     assert.deepEqual([...roles], [['dynsec-anonymous', { acl }]])
-    assert.match([...notes].join(), /placeholders/)
+  })
+
+  it('extends a leading wildcard to $SYS only in a file of Mosquitto 2.0, or in a denial', async () => {
+    const encoded = await hashPassword(PASSWORD, 101)
+    const [, , , salt, password] = encoded.split('$')
+    for (const [secret, topics, note] of [
+      [{ encoded_password: encoded }, ['#', '#'], /^$/],
+      [{ salt, password, iterations: 101 }, [undefined, undefined], /also allows \$SYS/],
+      [{}, ['#', undefined], /^stricter: .* neither \$SYS/],
+    ] as const) {
+      const acls = [
+        { acltype: 'subscribePattern', topic: '#', allow: true },
+        { acltype: 'unsubscribePattern', topic: '#', allow: false },
+      ]
+      const defaultACLAccess = { publishClientReceive: true, unsubscribe: true }
+      const file = {
+        defaultACLAccess,
+        clients: [{ username: 'a', ...secret }],
+        roles: [{ rolename: 'r', acls }],
+      }
+      const { roles, notes } = await read(file, DYNSEC)
+      assert.deepEqual(
+        roles.get('r')?.acl.map(rule => (rule as { topic?: string }).topic),
+        topics,
+      )
+      assert.match([...notes].join(), note)
+    }
+  })
+
+  it("reads EMQX's PBKDF2 hashes", async () => {
+    for (const [digest, length] of [
+      ['sha256', 32],
+      ['sha512', 20],
+    ] as const) {
+      const key = pbkdf2Sync(PASSWORD, 'c0ffee', 4096, length, digest).toString('hex')
+      const source = { format: 'emqx', hash: 'pbkdf2', digest, iterations: '4096' } as const
+      await assertVerifies((await read(`${HEADER}a,${key},c0ffee,false`, source)).users.get('a'))
+    }
+  })
+
+  it("refuses a denial that cannot work in a user's or a role's rules", async () => {
+    const node = await start(configOf('a', { auth: { directory: true } }))
+    const acl = [{ ...allow('$share/g/a'), permission: 'deny' }]
+    for (const target of ['users/ann', 'roles/reader'])
+      assert.match(JSON.stringify(await api(node, 'PUT', target, { acl })), /rule 1, .* cannot work/)
+    await assert.rejects(
+      read({ users: [{ name: 'ann', acl }] }, { format: 'grapevine' }),
+      /entry 1 of users: rule 1/,
+    )
   })
 
   for (const [form, csv] of Object.entries({
@@ -122,6 +171,8 @@ describe('grapevine users import', function () {
   it('refuses an ACL file only if it would decide differently', async () => {
     const source = { format: 'mosquitto', acl: path('acl') } as const
     await writeFile(source.acl, 'pattern deny a/%u/secret\nuser ann\ntopic a/bob/#\n')
+    await read('', source)
+    await writeFile(source.acl, 'topic a/#\npattern deny a/secret\n')
     await read('', source)
     await writeFile(source.acl, 'pattern deny a/%u/secret\nuser ann\ntopic a/#\n')
     await assert.rejects(read('', source), /"a\/#" of user "ann" overrides/)
@@ -186,6 +237,13 @@ describe('grapevine users import', function () {
     [HEADER + row('a'), { ...SHA256, role: ['none'] }, /"none" is not defined/],
     ['', { format: 'mosquitto' }, /no users/],
     ['{\n"clients": [] []', DYNSEC, /line 2: the file is not valid JSON/],
+    ['[{"user_id": ",]"},\n{"user_id": "b"},\n]', SHA256, /line 2: JSON allows no comma/],
+    [HEADER + row('a'), { format: 'emqx', hash: 'pbkdf2' }, /pbkdf2 with --digest and --iterations/],
+    [
+      { roles: [{ rolename: 'r', acls: [{ acltype: 'publishClientSend', topic: '%u', allow: true }] }] },
+      DYNSEC,
+      /entry 1 of roles: Mosquitto 2.0 reads .* "changeIndex"/,
+    ],
     [{ clients: [null] }, DYNSEC, /entry 1 of clients/],
     [`user_id,password_hash,namespace\na,${SALTED},acme`, SHA256, /line 2: .* leave its namespace/],
     ['user_id,password_hash,salt,Salt', SHA256, /salt occurs twice/],

@@ -14,6 +14,7 @@ import type { NamedUser, UserInput } from '../../../core/ports/operator/users.ts
 import type { RecordEditor, WriteOptions, Written } from '../../../core/ports/operator/record-editor.ts'
 import { generateSecret, hashPassword, NEW_HASH_ITERATIONS } from '../password-hash.ts'
 import { nameFault, roleRecordFault, userRecordFault } from './record-faults.ts'
+import { denialFault } from './role-warnings.ts'
 
 export class UserEditor implements RecordEditor<UserInput> {
   readonly #directory: Directory
@@ -34,7 +35,7 @@ export class UserEditor implements RecordEditor<UserInput> {
       password === undefined ? generated?.hash : await hashPassword(password, NEW_HASH_ITERATIONS)
     const head = await this.#directory.write(() => {
       const kept = recordToPatch(this.#directory, 'users', name, options)
-      return [this.#change({ ...kept, ...fields, ...(passwordHash && { passwordHash }), name })]
+      return [this.#change({ ...kept, ...fields, ...(passwordHash && { passwordHash }), name }, fields.acl)]
     })
     return { head, secret: generated?.secret }
   }
@@ -46,7 +47,7 @@ export class UserEditor implements RecordEditor<UserInput> {
     const { cache } = this.#directory
     const changesOf = (batch: readonly NamedUser[]): DirectoryChange[] =>
       batch
-        .map(user => this.#change(user))
+        .map(user => this.#change(user, user.acl))
         .filter(({ name }) => overwrite || cache.get('users', name) === undefined)
     for (const [name, same] of Map.groupBy(users, user => user.name))
       if (same.length > 1) assertValid('users', name, 'the name occurs twice')
@@ -72,7 +73,11 @@ export class UserEditor implements RecordEditor<UserInput> {
     return { head }
   }
 
-  #change({ name, passwordHash, roles, acl, clientIds, superuser, disabled }: NamedUser): DirectoryChange {
+  /** Only the denials of `givenAcl` are checked, so that a stored ACL never blocks a new password or disabling the user. */
+  #change(
+    { name, passwordHash, roles, acl, clientIds, superuser, disabled }: NamedUser,
+    givenAcl: UserRecord['acl'],
+  ): DirectoryChange {
     // Default values are left out, to keep the record small.
     const record: UserRecord = {
       passwordHash,
@@ -83,7 +88,11 @@ export class UserEditor implements RecordEditor<UserInput> {
       disabled: disabled === true || undefined,
     }
     const defined = this.#directory.cache.names('roles')
-    assertValid('users', name, nameFault(name) ?? userRecordFault(record, role => defined.includes(role)))
+    assertValid(
+      'users',
+      name,
+      nameFault(name) ?? userRecordFault(record, role => defined.includes(role)) ?? denialFault(givenAcl),
+    )
     return { kind: 'users', name, record }
   }
 }

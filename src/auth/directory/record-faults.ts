@@ -7,6 +7,7 @@ import { directoryLimits, type RoleRecord, type UserRecord } from '../../../core
 import { ClientAcl } from '../client-acl.ts'
 import { parseStoredHash } from '../password-hash.ts'
 import { dynsecRuleFault } from './dynsec-acl.ts'
+import { denialFault } from './role-warnings.ts'
 
 type Unchecked<Fields> = { readonly [Key in keyof Fields]?: unknown }
 
@@ -41,7 +42,7 @@ export function userRecordFault(
 }
 
 export function roleRecordFault(role: Unchecked<RoleRecord>): string | undefined {
-  return sizeFault(role) ?? aclFault(role.acl)
+  return sizeFault(role) ?? aclFault(role.acl) ?? denialFault(role.acl as unknown[])
 }
 
 function hashFault(text: unknown): string | undefined {

@@ -12,7 +12,7 @@ import { tenantOfTopic } from '../../../core/directory/tenant-names.ts'
 import { errorMessage } from '../../../core/errors.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import { topicFilterFault } from '../../../core/topic.ts'
-import { LineNotes, type AclWarnings } from '../acl-warnings.ts'
+import { LineNotes, MOSQUITTO_PLACEHOLDER, type AclWarnings } from '../acl-warnings.ts'
 import { forEachAuthLine, lineError, type AuthFile } from '../auth-file.ts'
 import { resolvePlaceholders, SHARED_VALUES } from '../client-acl.ts'
 import { compileFailingClosed, publishActions, USERNAME, type RuleSpec } from '../matcher/acl-rule.ts'
@@ -82,8 +82,8 @@ class AclConf {
   /** The heap for patterns that has not been charged yet. */
   #patternBytes = 0
   #position = 0
-  /** True after the first `{allow, all}` or `{deny, all}`. No later rule can take effect. */
-  #isComplete = false
+  /** Set by the first `{allow, all}` or `{deny, all}`. No later rule can take effect. */
+  #ending: 'allow' | 'deny' | undefined
   #lastLine: number | undefined
 
   constructor(warnings: AclWarnings) {
@@ -96,11 +96,21 @@ class AclConf {
     const { isAllowed, who, actions, topics } = this.#rule(term)
     spend(this.#patternBytes)
     this.#patternBytes = 0
-    if (this.#isComplete)
-      return this.#warnings.add(line, 'no rule after {allow, all} or {deny, all} takes effect; move it up')
+    const isForAll = atomOf(operandOf(term)) === 'all'
+    if (this.#ending !== undefined) {
+      const problem =
+        'no rule after {allow, all} or {deny, all} takes effect; move it up, or remove the earlier one'
+      // After `{deny, all}` a denial is redundant, unless it would override another ACL.
+      const { hasRoles, hasClientAcls } = this.#warnings.context
+      const isRedundant =
+        this.#ending === 'deny' && (isForAll || (hasRoles !== true && hasClientAcls !== true))
+      return isRedundant
+        ? this.#warnings.add(line, problem)
+        : this.#warnings.addIneffective(line, isAllowed, problem)
+    }
     this.#lastLine = line
-    if (atomOf(operandOf(term)) === 'all') {
-      this.#isComplete = true
+    if (isForAll) {
+      this.#ending = isAllowed ? 'allow' : 'deny'
       this.#checks.checkEnd(line, isAllowed)
       // Whatever no ACL allows is denied anyway. As a rule, `{deny, all}` would also override roles and per-client ACLs.
       if (!isAllowed) return
@@ -118,7 +128,8 @@ class AclConf {
   }
 
   end(): void {
-    if (this.#lastLine !== undefined && !this.#isComplete) this.#checks.checkEnd(this.#lastLine, undefined)
+    if (this.#lastLine !== undefined && this.#ending === undefined)
+      this.#checks.checkEnd(this.#lastLine, undefined)
   }
 
   #addRule(line: number, spec: RuleSpec): void {
@@ -147,7 +158,7 @@ class AclConf {
       topics:
         atomOf(topics) === 'all'
           ? [{ filter: '#', dollarTopics: isAllowed ? 'foreign' : 'all' }]
-          : this.#itemsOf(topics, 'topics').flatMap(topic => this.#topic(topic, isAllowed) ?? []),
+          : this.#itemsOf(topics, 'topics', isAllowed).flatMap(topic => this.#topic(topic, isAllowed) ?? []),
     }
   }
 
@@ -164,7 +175,10 @@ class AclConf {
     }
     const operand = operandOf(term)
     if (operand !== undefined && (tag === 'and' || tag === 'or')) {
-      const parts = this.#itemsOf(operand, 'conditions').map(part => this.#who(part, isAllowed))
+      // An empty 'and' matches every client, so it does not disable a denial.
+      const parts = this.#itemsOf(operand, 'conditions', isAllowed || tag === 'and').map(part =>
+        this.#who(part, isAllowed),
+      )
       return tag === 'and' ? allOf(parts) : parts.flat()
     }
     const field = NAME_FIELDS.get(tag)
@@ -179,7 +193,7 @@ class AclConf {
     const name = textOf(operand)
     if (field === 'username') {
       this.acl.users.add(name)
-      this.#warnings.checkUser(term.line, name)
+      this.#warnings.checkUser(term.line, name, isAllowed)
     }
     return nameEquals(field, name)
   }
@@ -225,9 +239,11 @@ class AclConf {
     const fault = topicFilterFault(filter, Infinity)
     if (fault !== undefined) throw new TermError(term, `the topic ${JSON.stringify(filter)} ${fault}`)
     this.#warnings.checkTopic(term.line, filter, isAllowed)
-    if (/%[cu]|\$\{/.test(isExact ? filter : filter.replace(PLACEHOLDER, '')))
-      this.#warnings.add(
+    const literal = isExact ? filter : filter.replace(PLACEHOLDER, '')
+    if (MOSQUITTO_PLACEHOLDER.test(literal) || literal.includes('${'))
+      this.#warnings.addIneffective(
         term.line,
+        isAllowed,
         'a placeholder is taken as literal text; write ${username} or ${clientid}, and not inside eq',
       )
     // In EMQX 5.8.0 and earlier a leading wildcard matches `$` too, and a denial may rely on that.
@@ -261,10 +277,14 @@ class AclConf {
       )
   }
 
-  #itemsOf(term: Term, what: string): readonly Term[] {
+  #itemsOf(term: Term, what: string, mayBeEmpty: boolean): readonly Term[] {
     const items = listOf(term, what)
     if (items.length === 0)
-      this.#warnings.add(term.line, `the list of ${what} is empty; fill it or remove the rule`)
+      this.#warnings.addIneffective(
+        term.line,
+        mayBeEmpty,
+        `the list of ${what} is empty; fill it or remove the rule`,
+      )
     return items
   }
 }

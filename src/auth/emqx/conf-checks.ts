@@ -2,12 +2,9 @@
 import { hasWildcard, isReservedTopic } from '../../../core/topic.ts'
 import type { AclWarnings, LineNotes } from '../acl-warnings.ts'
 import { EVERYONE, USERNAME, type AclRule } from '../matcher/acl-rule.ts'
-import { covers } from '../matcher/filter-relations.ts'
-import type { RuleMatcher, RuleTest } from '../matcher/rule-matcher.ts'
-import { PUBLISH, RECEIVE, SUBSCRIBE } from '../rule-source.ts'
-
-/** No placeholder resolves for this client. */
-const NAMELESS = { clientId: '', username: undefined }
+import type { RuleMatcher } from '../matcher/rule-matcher.ts'
+import { isShadowed, SHADOWED } from '../matcher/shadowing.ts'
+import { PUBLISH, RECEIVE } from '../rule-source.ts'
 
 export class ConfChecks {
   readonly #differences: LineNotes
@@ -27,12 +24,12 @@ export class ConfChecks {
     else this.#checkDeny(rule, note)
     this.#checkDeliveries(line, rule)
     if (rule.actions === 0)
-      this.#warnings.add(line, 'the rule matches no operation; remove its eq or its qos')
-    else if (isShadowed(rule, earlier))
-      this.#warnings.add(
+      this.#warnings.addIneffective(
         line,
-        'an earlier rule decides the opposite for a topic of this rule; move this rule up',
+        rule.isAllowed,
+        'the rule matches no operation; remove its eq or its qos',
       )
+    else if (isShadowed(rule, earlier)) this.#warnings.addIneffective(line, rule.isAllowed, SHADOWED)
   }
 
   /** Call for the first `{allow, all}` or `{deny, all}`, or else with the last line of the file. */
@@ -106,17 +103,4 @@ export class ConfChecks {
       )
     }
   }
-}
-
-/** True if an earlier rule, for the same clients or for all, takes every decision from the rule and has the other permission. */
-function isShadowed(rule: AclRule, earlier: RuleMatcher): boolean {
-  const { levels, who, actions, isAllowed } = rule
-  const [root = ''] = levels
-  // A leading wildcard still decides the topics with `$`, and is the usual way to end a file.
-  if (rule.dollarTopics !== 'none' && hasWildcard(root) && !rule.isExact) return false
-  const isWider: RuleTest = (other, wide) =>
-    other.ifUnresolved === undefined && (actions & ~other.actions) === 0 && covers(wide, levels)
-  const action = (actions & SUBSCRIBE) === 0 ? actions : SUBSCRIBE
-  const first = earlier.first(action, levels.join('/'), NAMELESS, isWider, new Set([EVERYONE, who]))
-  return first?.isAllowed === !isAllowed
 }

@@ -7,6 +7,7 @@ import { isObject, type Fields } from '../../../core/json-value.ts'
 /** Holds `defaultACLAccess`, as the last role of a user. */
 const DEFAULTS_ROLE = 'dynsec-defaults'
 const USUAL_DEFAULTS: DynsecRule[] = [{ permission: 'allow', action: 'publishClientReceive' }]
+const IF_VERSION_21 = 'add "changeIndex": 0 to the file if it is for Mosquitto 2.1'
 const PLACEHOLDERS = new Map([
   ['%u', '${username}'],
   ['%c', '${clientid}'],
@@ -126,15 +127,35 @@ function addRoles(records: ImportedRecords, file: Fields): Map<unknown, readonly
     role,
     rules: rulesOf(place, role),
   }))
-  const topics = roles.flatMap(({ rules }) => rules.map(({ topic }) => topic))
-  const isVersion21 = 'changeIndex' in file || roles.some(({ role }) => 'allowwildcardsubs' in role)
-  if (!isVersion21 && topics.some(topic => topic.includes('${')))
-    records.notes.add('%c and %u became placeholders, as in Mosquitto 2.1; version 2.0 reads them literally')
-  const named = topics.flatMap(topic => /^\$[^/{][^/]*/.exec(topic) ?? [])
+  const clients = entriesOf(file['clients'], 'clients').map(([, client]) => client)
+  const isVersion21 =
+    'changeIndex' in file ||
+    roles.some(({ role }) => 'allowwildcardsubs' in role) ||
+    clients.some(client => 'encoded_password' in client)
+  // Version 2.1 replaces these fields whenever it saves the file.
+  const isVersion20 = !isVersion21 && clients.some(client => 'salt' in client)
+  const named = roles.flatMap(({ rules }) => rules.flatMap(({ topic }) => /^\$[^/{][^/]*/.exec(topic) ?? []))
   const roots = [...new Set(['$SYS', '$share', ...named])].filter(root => !BROKER_ROOTS.includes(root))
+  /** If the file does not show its version, each rule gets the reading that allows less. */
+  const convert = (place: string, rule: Required<DynsecRule>): DynsecRule[] => {
+    if (isVersion21) return [rule]
+    const former = asInVersion20(rule, roots)
+    if (rule.permission === 'deny') return former
+    if (rule.topic.includes('${'))
+      throw new Error(
+        `${place}: Mosquitto 2.0 reads %c and %u literally, so the role would allow more; remove that rule, or ${IF_VERSION_21}`,
+      )
+    if (former.length === 1 && former[0] === rule) return former
+    records.notes.add(
+      isVersion20
+        ? `as in Mosquitto 2.0, a subscribePattern that begins with a wildcard also allows $SYS and $share; ${IF_VERSION_21}`
+        : 'stricter: as in Mosquitto 2.1, a subscribePattern that begins with a wildcard allows neither $SYS nor $share; add rules for those if the file is for 2.0',
+    )
+    return isVersion20 ? former : [rule]
+  }
   return new Map(
     roles.map(({ place, role, rules }) => {
-      const acl = isVersion21 ? rules : rules.flatMap(rule => asInVersion20(rule, roots))
+      const acl = rules.flatMap(rule => convert(place, rule))
       records.addRole(place, roleNameOf(role), acl)
       return [roleNameOf(role), acl]
     }),

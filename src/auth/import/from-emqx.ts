@@ -6,8 +6,8 @@ import { csvRows } from './csv-rows.ts'
 import { entriesOf, parseJson, type ImportedRecords } from './imported-records.ts'
 import type { Fields } from '../../../core/json-value.ts'
 
-/** bcrypt, or SHA-256 with the salt at this position. The file does not name its algorithm. */
-export type EmqxHash = 'bcrypt' | 'prefix' | 'suffix'
+/** The file does not name its algorithm. Except for bcrypt, this is the part of the stored hash that precedes the salt. */
+export type EmqxHash = 'bcrypt' | `$sha256$${'prefix' | 'suffix'}` | `$pbkdf2$${string}$${number}`
 
 const COLUMNS = ['user_id', 'password', 'password_hash', 'salt', 'is_superuser', 'namespace']
 
@@ -69,13 +69,11 @@ function convertHash(place: string, fields: Fields, algorithm: EmqxHash | undefi
     throw new Error(`${place}: expected a password, or a password_hash and salt, as strings`)
   if (algorithm === undefined)
     throw new Error(
-      'the file does not name its algorithm; give --hash bcrypt, or --hash sha256 with --salt-position',
+      'the file does not name its algorithm; give --hash bcrypt, --hash sha256 with --salt-position, or --hash pbkdf2 with --digest and --iterations',
     )
   if (hash.startsWith('$2') !== (algorithm === 'bcrypt'))
     throw new Error(`${place}: password_hash does not match --hash`)
-  return algorithm === 'bcrypt'
-    ? hash
-    : `$sha256$${algorithm}$${Buffer.from(salt).toString('base64')}$${hash}`
+  return algorithm === 'bcrypt' ? hash : `${algorithm}$${Buffer.from(salt).toString('base64')}$${hash}`
 }
 
 function isEmpty(value: unknown): boolean {

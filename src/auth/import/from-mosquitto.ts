@@ -1,6 +1,7 @@
 /** Reads Mosquitto's password file and ACL file. */
 import { forEachAclRule, type AclLine } from '../acl-file.ts'
 import type { ClientRule } from '../client-acl.ts'
+import { denialFault } from '../directory/role-warnings.ts'
 import { overlap } from '../matcher/filter-relations.ts'
 import { literalTopic, patternTopic, type ImportedRecords } from './imported-records.ts'
 
@@ -20,14 +21,18 @@ export async function fromMosquitto(
     ({ user }) => user,
   )
 
+  const leading = rulesOf(byUser.get(undefined))
   const anonymous = [
-    ...rulesOf(byUser.get(undefined)),
-    ...rulesOf(patterns.filter(({ filter }) => !filter.includes('%u'))),
+    ...leading,
+    // A denied pattern that the leading lines override is meant for the other clients.
+    ...rulesOf(patterns.filter(({ filter }) => !filter.includes('%u'))).filter(
+      rule => rule.permission === 'allow' || denialFault([...leading, rule]) === undefined,
+    ),
   ]
   if (anonymous.length > 0) records.addRole('the anonymous rules of the ACL file', 'anonymous', anonymous)
   if (patterns.length > 0) records.addRole('the patterns of the ACL file', 'authenticated', rulesOf(patterns))
   if (patterns.some(({ filter }) => filter.includes('%c')))
-    records.notes.add('stricter: %c grants nothing to a client id that contains /')
+    records.notes.add('stricter than Mosquitto 2.0: %c grants nothing to a client id that contains /')
 
   for (const [index, untrimmed] of passwords.split('\n').entries()) {
     const line = untrimmed.trim()

@@ -6,6 +6,9 @@ import {
   type UserRecord,
 } from '../../../core/ports/directory.ts'
 import { nameFault, roleRecordFault, userRecordFault } from '../directory/record-faults.ts'
+import { denialFault } from '../directory/role-warnings.ts'
+
+const STRING_OR_TRAILING_COMMA = /"(?:[^"\\\n]|\\.)*"?|,(?=\s*[\]}])/g
 
 /** Collects the records of an import. Its methods throw on an invalid one, naming `place`: its line or entry in the file. */
 export class ImportedRecords {
@@ -28,7 +31,9 @@ export class ImportedRecords {
   /** The user's roles must have been added, or exist in the cluster. */
   addUser(place: string, name: unknown, fields: { readonly [Key in keyof UserRecord]?: unknown }): void {
     const user: typeof fields = { ...fields, roles: [fields.roles ?? [], this.#extraRoles].flat() }
-    const fault = userRecordFault(user, role => this.roles.has(role) || this.#clusterRoles.has(role))
+    const fault =
+      userRecordFault(user, role => this.roles.has(role) || this.#clusterRoles.has(role)) ??
+      denialFault(user.acl as UserRecord['acl'])
     this.users.set(this.#accept('users', place, name, fault), user as UserRecord)
   }
 
@@ -58,6 +63,11 @@ export function parseJson(text: string): unknown {
   try {
     return JSON.parse(text)
   } catch (error) {
+    const comma = text.matchAll(STRING_OR_TRAILING_COMMA).find(([match]) => match === ',')
+    if (comma !== undefined) {
+      const commaLine = text.slice(0, comma.index).split('\n').length
+      throw new Error(`line ${commaLine}: JSON allows no comma before ] or }; remove it`, { cause: error })
+    }
     const line = /\(line (\d+) column \d+\)$/.exec(String(error))?.[1]
     throw new Error(`${line === undefined ? '' : `line ${line}: `}the file is not valid JSON`, {
       cause: error,

@@ -14,6 +14,7 @@ import { configSchema } from '../../../src/config/schema.ts'
 import { codeBlock } from '../../pipeline/code-block.ts'
 import { silentLogger } from '../../support/silent-logger.ts'
 import { filters, topics } from '../../support/topic-arbitraries.ts'
+import { aclOf } from '../acl-files.ts'
 import type { RuleSource } from '../../../src/auth/rule-source.ts'
 
 describe("EMQX's acl.conf", () => {
@@ -39,7 +40,7 @@ describe("EMQX's acl.conf", () => {
   }
 
   async function rightsOf(text: string, username?: string, clientId = 'c'): Promise<ClientRights> {
-    return new CachedRights([await load(text)], { clientId, username })
+    return new CachedRights([await aclOf('emqx', text)], { clientId, username })
   }
 
   const writable = (rights: ClientRights, ...names: string[]) =>
@@ -50,6 +51,7 @@ describe("EMQX's acl.conf", () => {
 
   it('applies the example of the manual without a warning', async () => {
     const example = codeBlock('docs/secure/EMQX-ACL.md', 'erlang', 'allow')
+    await load(example)
     const oven = await rightsOf(example, undefined, 'oven-1')
     assert.deepEqual(writable(oven, 'plant/oven-1/command', 'plant/oven-2/state'), ['plant/oven-1/command'])
     assert.equal(oven.mayWrite('plant/oven-1/command', 0, true), false)
