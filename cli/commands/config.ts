@@ -62,7 +62,8 @@ const fromMosquittoCommand = defineCommand({
   handler: async ({ file }) => {
     const { readConf } = await import('../../src/config/mosquitto/conf-files.ts')
     const { convertConf } = await import('../../src/config/mosquitto/convert.ts')
-    const { values, notes } = await convertConf(await readConf(file))
+    const { aclFileFault } = await import('../../src/auth/acl-file.ts')
+    const { values, notes } = await convertConf(await readConf(file), aclFileFault)
     const document = new Document({}, { aliasDuplicateObjects: false })
     for (const [path, value] of values) document.setIn(path.split('.'), value)
     io().stdout.write(document.toString())

@@ -1,17 +1,14 @@
 /** Converts a `mosquitto.conf`. A directive that restricts access and has no equivalent fails the conversion. */
-import { stat } from 'node:fs/promises'
-import { decodeText } from '../../../core/decode-text.ts'
 import { CERTIFICATES_PREFIX } from '../../../core/sparkplug.ts'
-import { readBounded } from '../read-bounded.ts'
 import { setBridges } from './bridges.ts'
+import { checkAcl, type AclFileFault } from './check-acl.ts'
+import { checkChain } from './check-chain.ts'
 import type { ConfFile } from './conf-files.ts'
-import { endpointsOf, onlyFile, type Endpoint } from './endpoints.ts'
+import { endpointsOf, onlyFile } from './endpoints.ts'
 import { setLimits } from './limit-keys.ts'
 import { setListeners, type Values } from './listener-keys.ts'
-import { parseConf, type Directive } from './parse-conf.ts'
+import { parseConf } from './parse-conf.ts'
 import { Report } from './report.ts'
-
-const ACL_BYTES_MAX = 16 * 1024 * 1024
 
 const SPARKPLUG_RULES = [
   { name: 'sparkplug-protect', filters: ['$sparkplug/#'], reject: 'not-authorized' },
@@ -37,7 +34,7 @@ export interface Conversion {
 }
 
 /** Throws CONFIG_INVALID if directives prevent the conversion, naming their files and lines. */
-export async function convertConf(file: ConfFile): Promise<Conversion> {
+export async function convertConf(file: ConfFile, aclFileFault: AclFileFault): Promise<Conversion> {
   const report = new Report()
   const conf = parseConf(file, report)
   // Stop at parse errors: a skipped line would cause misleading errors about other lines.
@@ -56,7 +53,7 @@ export async function convertConf(file: ConfFile): Promise<Conversion> {
   )
   if (acl !== undefined) {
     values.set('auth.aclFile', acl.value)
-    await checkAcl(acl, endpoints, report)
+    await checkAcl(acl, endpoints, conf.isVersion21, aclFileFault, report)
     const retainCheck = conf.global.options.get('check_retain_source')
     if (retainCheck?.value === true)
       report.fault(
@@ -64,8 +61,9 @@ export async function convertConf(file: ConfFile): Promise<Conversion> {
         'has no equivalent: Grapevine checks a publisher’s access only when it publishes',
       )
   }
+  for (const endpoint of endpoints) await checkChain(endpoint, report)
   setListeners(values, endpoints, report)
-  setLimits(values, conf.global.options, endpoints, report)
+  setLimits(values, conf, endpoints, report)
   for (const [key, value] of Object.entries(MOSQUITTO_RESPONSES)) values.set(key, value)
   setBridges(values, conf, report)
   if (conf.sparkplug !== undefined) {
@@ -81,49 +79,4 @@ export async function convertConf(file: ConfFile): Promise<Conversion> {
     'Grapevine also serves its admin API on loopback; set admin.token to keep other local users out',
   )
   return { values, notes: report.notes }
-}
-
-async function checkAcl(acl: Directive, endpoints: readonly Endpoint[], report: Report): Promise<void> {
-  const portsOf = (some: readonly Endpoint[]): string => some.map(({ port }) => port).join(', ')
-  const unrestricted = endpoints.filter(({ aclFile }) => aclFile === undefined)
-  if (unrestricted.length > 0)
-    report.note(acl, `the ACL applies to every listener; Mosquitto has none on port ${portsOf(unrestricted)}`)
-
-  const unverified = endpoints.filter(
-    ({ aclFile, source, anonymous }) => aclFile && source === 'none' && anonymous,
-  )
-  if (unverified.length === 0) return
-  const difference =
-    `port ${portsOf(unverified)} has no password file, so Grapevine treats every client there as anonymous, ` +
-    'whereas Mosquitto applies user and %u rules to the unverified name'
-  const rules = await readRules(String(acl.value))
-  if (rules === undefined)
-    report.fault(acl, `${difference}; the ACL cannot be read to check whether that is safe`)
-  else if (restrictsByName(rules))
-    report.fault(acl, `${difference}; that would lift restrictions in this ACL, so add a password_file`)
-  else report.note(acl, difference)
-}
-
-async function readRules(path: string): Promise<string | undefined> {
-  try {
-    const bytes = (await stat(path)).isFile() ? await readBounded(path, ACL_BYTES_MAX) : undefined
-    return bytes && decodeText(bytes)
-  } catch {
-    return undefined
-  }
-}
-
-/** True if the ACL has rules for particular users that may allow them less than it allows anonymous clients. */
-function restrictsByName(rules: string): boolean {
-  let isInUserSection = false
-  let hasAnonymousGrant = false
-  for (const [line] of rules.matchAll(/[^\n]+/g)) {
-    const [keyword, permission] = line.trim().split(/\s+/, 2)
-    const isDenial = permission === 'deny'
-    if (keyword === 'user') isInUserSection = true
-    else if (keyword === 'pattern' && isDenial && line.includes('%u')) return true
-    else if (keyword === 'topic' && isDenial && isInUserSection) return true
-    else if (keyword === 'topic' && !isDenial && !isInUserSection) hasAnonymousGrant = true
-  }
-  return hasAnonymousGrant && isInUserSection
 }

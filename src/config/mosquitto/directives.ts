@@ -43,6 +43,13 @@ const STORAGE = 'Grapevine always persists to node.dataDir and does not read Mos
 const TUNING = 'Grapevine has no such setting'
 const PEM_ONLY = 'Grapevine reads private keys from PEM files only'
 
+/** The directives that show a file to be for Mosquitto 2.1, because 2.0 rejects them. */
+export const SINCE_21: ReadonlySet<string> = new Set(
+  `global_plugin plugin_load plugin_use listener_allow_anonymous listener_auto_id_prefix accept_protocol_versions enable_proxy_protocol
+   proxy_protocol_v2_require_tls enable_control_api global_max_clients global_max_connections disable_client_cert_date_checks
+   max_topic_alias_broker packet_buffer_size websockets_origin`.split(/\s+/),
+)
+
 /** The rule for each directive, except `plugin_opt_*` and `auth_opt_*`, which parse-conf.ts matches by prefix. */
 export const DIRECTIVES: ReadonlyMap<string, Rule> = new Map([
   ...converted('structure', text, 'listener include_dir bind_address'),

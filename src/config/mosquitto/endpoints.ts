@@ -18,6 +18,7 @@ const TLS_OPTIONS = [
 interface TlsFiles {
   readonly certFile: string
   readonly keyFile: string
+  readonly chainFile?: string
   readonly clientCaFile?: string
   readonly clientCrlFile?: string
 }
@@ -34,6 +35,7 @@ export interface Endpoint extends BindAddress, Admission {
   readonly port: number
   readonly isWebSocket: boolean
   readonly tls: TlsFiles | undefined
+  readonly caPath: Directive | undefined
   readonly passwordFile: Directive | undefined
   readonly aclFile: Directive | undefined
   readonly connectionsMax: number | undefined
@@ -117,6 +119,7 @@ function endpointOf(
     ...bindAddress(listener, at, report),
     isWebSocket: options.get('protocol')?.value === 'websockets',
     tls,
+    caPath: options.get('capath'),
     source: isCertificateUser ? 'certificate' : passwordFile === undefined ? 'none' : 'passwordFile',
     anonymous: !isCertificateUser && anonymous === true,
     passwordFile: isCertificateUser ? undefined : passwordFile,
@@ -144,10 +147,11 @@ function tlsOf({ options }: ConfListener, report: Report): TlsFiles | undefined 
   if (required === undefined) {
     if (identity !== undefined)
       report.fault(identity, 'needs require_certificate true; without it Mosquitto refuses every client')
-    for (const unused of [ca, caPath, crl])
+    for (const unused of [caPath, crl])
       if (unused !== undefined)
-        report.note(unused, 'ignored; it has no effect without require_certificate true')
-    return files
+        report.note(unused, 'ignored; no client certificate is checked without require_certificate true')
+    // Mosquitto completes the server's chain from `cafile`. With client certificates, `clientCaFile` does that too.
+    return { ...files, ...(ca && { chainFile: String(ca.value) }) }
   }
   if (ca === undefined) {
     report.fault(caPath ?? required, 'Grapevine needs the client CAs in one PEM file; name it with cafile')
@@ -188,13 +192,14 @@ export function onlyFile(files: readonly Directive[], report: Report): Directive
 
 /** Merges `0.0.0.0` and `::` listeners with equal settings. Reports port clashes and any IPv6-only `::` listener left unmerged. */
 function withDualStack(endpoints: readonly Endpoint[], report: Report): Endpoint[] {
-  const settings = ({ passwordFile, aclFile, ...endpoint }: Endpoint): unknown => ({
+  const settings = ({ passwordFile, aclFile, caPath, ...endpoint }: Endpoint): unknown => ({
     ...endpoint,
     at: 0,
     host: 0,
     isIpv6Only: 0,
     passwordFile: passwordFile?.value,
     aclFile: aclFile?.value,
+    caPath: caPath?.value,
   })
   const merged = new Set<Endpoint>()
   for (const endpoint of endpoints.filter(({ isIpv6Only }) => isIpv6Only)) {

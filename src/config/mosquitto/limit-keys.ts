@@ -2,15 +2,16 @@
 import { limits, NEVER_EXPIRES } from '../../../core/limits.ts'
 import type { Endpoint } from './endpoints.ts'
 import type { Values } from './listener-keys.ts'
-import type { Directive } from './parse-conf.ts'
+import type { Conf, Directive } from './parse-conf.ts'
 import type { Report } from './report.ts'
 
 const PACKET_BYTES_MIN = 1024
+const PACKET_BYTES_IN_21 = 2_000_000
 const CONNECTIONS_MAX = 10_000_000
 
 export function setLimits(
   values: Values,
-  options: ReadonlyMap<string, Directive>,
+  { global: { options }, isVersion21 }: Conf,
   endpoints: readonly Endpoint[],
   report: Report,
 ): void {
@@ -23,6 +24,7 @@ export function setLimits(
     lower(key, allowed)
   }
   values.set('sessions.expiryIntervalMax', NEVER_EXPIRES).set('mqtt.packetBytesMax', limits.packetBytesMax)
+  if (isVersion21 && !options.has('max_packet_size')) lower('mqtt.packetBytesMax', PACKET_BYTES_IN_21)
   for (const { topicAliasMax, connectionsMax } of endpoints) {
     if (topicAliasMax !== undefined) lower('mqtt.topicAliasMax', topicAliasMax)
     if (connectionsMax !== undefined && endpoints.length === 1)

@@ -2,7 +2,7 @@
 import { errorMessage } from '../../../core/errors.ts'
 import { nearestName } from '../nearest-name.ts'
 import type { ConfFile, ConfLine } from './conf-files.ts'
-import { DIRECTIVES, type Rule } from './directives.ts'
+import { DIRECTIVES, SINCE_21, type Rule } from './directives.ts'
 import type { Place, Report } from './report.ts'
 import { integer, words, type Value } from './value-syntax.ts'
 
@@ -68,6 +68,8 @@ class ConfParser {
   readonly bridges: ConfBridge[] = []
   /** The line that loads `mosquitto_sparkplug_aware`. */
   sparkplug: Place | undefined
+  /** False if the file suits version 2.0 too. */
+  isVersion21 = false
   readonly #report: Report
   readonly #loaded = new Map<string, FilePlugin | 'ignored'>()
   #isPerListener = false
@@ -105,6 +107,7 @@ class ConfParser {
       return this.#setPluginOption(name, { ...at, value: rest.trim() }, state)
     const rule = DIRECTIVES.get(name)
     if (rule === undefined) throw new Error(this.#unknown(at.name))
+    this.isVersion21 ||= SINCE_21.has(name)
     const directive = { ...at, value: rule.syntax(rest) }
     if (included === undefined) return this.#apply(rule, directive, state)
     const count = this.listeners.length
@@ -218,6 +221,7 @@ class ConfParser {
 
   #loadPlugin(at: Place, path: string): FilePlugin | 'ignored' {
     const name = /(?:^|[ /\\])mosquitto_(\w+)\.(?:so|dll|dylib)$/.exec(path)?.[1]
+    this.isVersion21 = true // 2.0 has none of the plugins that are accepted here
     if (name === 'password_file' || name === 'acl_file') return { at, option: name }
     if (name === 'sparkplug_aware') {
       this.sparkplug = at

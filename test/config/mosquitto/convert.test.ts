@@ -3,6 +3,7 @@ import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parse } from 'yaml'
+import { aclFileFault } from '../../../src/auth/acl-file.ts'
 import { CONF_BYTES_MAX, readConf } from '../../../src/config/mosquitto/conf-files.ts'
 import { convertConf } from '../../../src/config/mosquitto/convert.ts'
 import { DIRECTIVES } from '../../../src/config/mosquitto/directives.ts'
@@ -167,7 +168,8 @@ describe('config from-mosquitto', () => {
         `${OPEN}|accept_protocol_versions 3, 4,5|allow_zero_length_clientid true|max_qos 2|use_username_as_clientid false|` +
           'global_max_clients -1|tls_version tlsv1.2|tls_keyform pem|message_size_limit 0|require_certificate false',
       )
-      assert.deepEqual(values, (await convert(OPEN)).values)
+      // Some of these directives show that the file is for Mosquitto 2.1.
+      assert.deepEqual(values, (await convert(`${OPEN}|max_packet_size 2000000`)).values)
     })
 
     it('include check_retain_source, but only if an ACL is configured', async () => {
@@ -308,6 +310,29 @@ describe('config from-mosquitto', () => {
       await refuses(`${OPEN}|enable_proxy_protocol 2|require_certificate true`, 4)
     })
 
+    it('fails on an ACL with which the node would not start', async () => {
+      for (const [rules, expected] of [
+        ['pattern #|pattern deny $share/g/a', /line 2 of the ACL: the denial cannot work/],
+        ['topic raed a', /line 1: "raed"/],
+      ] as const)
+        await refuses(`${OPEN}|acl_file ${await write('c', rules)}`, 3, expected)
+    })
+
+    it('fails on a grant with a placeholder within a level only in a file of Mosquitto 2.1', async () => {
+      const acl = await write('d', 'pattern deny x-%c|pattern write own/%c|pattern write dev-%c/#')
+      const listener = 'listener 1883|password_file p'
+      const plugin = `plugin mosquitto_acl_file.so|plugin_opt_acl_file ${acl}`
+      await refuses(`${listener}|${plugin}`, 4, /line 3 of the ACL .* within a topic level/)
+      await refuses(`${listener}|acl_file ${acl}|global_max_connections 9`, 3, /within a topic level/)
+      assert.match((await convert(`${listener}|acl_file ${acl}`)).notes, /grants access, as in 2.0/)
+    })
+
+    it('keeps the default packet size of Mosquitto 2.1', async () => {
+      const conf = 'listener 1883|listener_allow_anonymous true'
+      assert.equal((await convert(conf)).mqtt.packetBytesMax, 2_000_000)
+      assert.equal((await convert(`${conf}|max_packet_size 3000000`)).mqtt.packetBytesMax, 3_000_000)
+    })
+
     it('warns about per-user ACL rules without a password file, and fails if ignoring them would grant access', async () => {
       const granting = await write('a', 'user plug|topic write tele/#|pattern write own/%u')
       assert.match((await convert(`${OPEN}|acl_file ${granting}`)).notes, /line 3: acl_file: .*anonymous/)
@@ -364,7 +389,7 @@ describe('config from-mosquitto', () => {
       await mkdir(join(directory, 'conf.d'), { recursive: true })
       for (const [name, lines] of Object.entries(included)) await write(`conf.d/${name}`, lines)
       const file = await write('mosquitto.conf', main.replace('INCLUDE', `include_dir ${directory}/conf.d`))
-      return (await convertConf(await readConf(file))).values
+      return (await convertConf(await readConf(file), aclFileFault)).values
     }
 
     it('adds a note for a log_dest file line, saying that Grapevine logs to standard error', async () => {

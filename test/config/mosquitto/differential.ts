@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import * as fc from 'fast-check'
 import mqtt, { type IClientOptions } from 'mqtt'
 import { freePorts } from '../../../bench/peers/free-ports.ts'
+import { aclFileFault } from '../../../src/auth/acl-file.ts'
 import { readConf } from '../../../src/config/mosquitto/conf-files.ts'
 import { convertConf } from '../../../src/config/mosquitto/convert.ts'
 import { crossFieldFaults } from '../../../src/config/cross-field-rules.ts'
@@ -120,7 +121,7 @@ class Bench {
     })
     let config
     try {
-      const { values } = await convertConf(await readConf(file))
+      const { values } = await convertConf(await readConf(file), aclFileFault)
       const own = {
         node: { dataDir: join(directory, 'data') },
         admin: { port: 0 },
