@@ -31,11 +31,12 @@ export const tlsEngine = z
     'TLS implementation: auto uses the native addon if it loads, native refuses to start without it, and node never uses it; secure WebSocket always uses node',
   )
 
-/** The keys for CA files and client certificates, shared by `mqtt.tls` and `mqtt.listeners`. */
+export const chainFile = path
+  .optional()
+  .describe('PEM file of CA certificates that complete the chain, if certFile lacks its intermediate CAs')
+
+/** The mTLS keys shared by `mqtt.tls` and `mqtt.listeners`. */
 export const clientCertificateKeys = {
-  chainFile: path
-    .optional()
-    .describe('PEM file of CA certificates that complete the chain, if certFile lacks its intermediate CAs'),
   clientCaFile: path
     .optional()
     .describe(
@@ -71,6 +72,7 @@ export const listenerSchema = z.strictObject({
         'PEM file of the server certificate and its chain; without a tls section the listener is unencrypted',
       ),
       keyFile: path.describe('PEM file of the server certificate’s private key'),
+      chainFile,
       engine: tlsEngine,
       ...clientCertificateKeys,
     })

@@ -1,6 +1,7 @@
 import { z } from 'zod'
 import { limits } from '../../core/limits.ts'
 import {
+  chainFile,
   clientCertificateKeys,
   host,
   listenerSchema,
@@ -121,6 +122,7 @@ export const mqttSchema = section({
       .optional()
       .describe('PEM file of the server certificate and its chain, for TLS and secure WebSocket'),
     keyFile: path.optional().describe('PEM file of the server certificate’s private key'),
+    chainFile,
     engine: tlsEngine,
     ...clientCertificateKeys,
   }),

@@ -4,6 +4,7 @@ import { readEtcdAccess } from '../../../coordination/etcd/etcd-access.ts'
 import { readCaFile } from '../../auth/http-caller.ts'
 import { configKeys, valueAt } from '../../config/config-keys.ts'
 import type { NodeConfig } from '../../config/schema.ts'
+import { readTls } from '../../connectors/types/read-tls.ts'
 import { readSecret } from '../../connectors/types/secret-files.ts'
 import { errorMessage, systemErrorCode } from '../../../core/errors.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
@@ -59,7 +60,7 @@ export async function fileFaults(config: NodeConfig, logger: Logger): Promise<st
     }),
   )
   uses.push(AdminCertificate.load(config, ports), loadAdminJwtVerifier(config, ports))
-  uses.push(readCaFile(config.auth.caFile))
+  uses.push(readCaFile(config.auth.caFile), checkConnectorCertificates(config))
   if (coordination.store === 'etcd') uses.push(readEtcdAccess(coordination.etcd, coordination.etcd.endpoints))
   const problems = (await Promise.allSettled(uses)).flatMap(use =>
     use.status === 'rejected' ? [errorMessage(use.reason)] : [],
@@ -84,6 +85,20 @@ async function warnOfUnreadableSecrets({ connectors, node }: NodeConfig, logger:
         }),
       )
     }
+  }
+}
+
+/** Rejects if a connector's TLS files are readable but invalid. */
+async function checkConnectorCertificates({ connectors, node }: NodeConfig): Promise<void> {
+  for (const connector of connectors) {
+    const { tls = {} } = connector as { tls?: Parameters<typeof readTls>[0] }
+    const read = (file: string): Promise<string> => readSecret(node.secretsDir, file)
+    const files = [tls.caFile, tls.certFile, tls.keyFile].filter(file => file !== undefined)
+    const reads = await Promise.allSettled(files.map(read))
+    if (files.length === 0 || reads.some(({ status }) => status === 'rejected')) continue
+    await readTls(tls, { readSecret: read }).catch((error: unknown) => {
+      throw new Error(`connector ${connector.name}: ${errorMessage(error)}`, { cause: error })
+    })
   }
 }
 
