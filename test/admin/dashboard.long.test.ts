@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { chromium, type Browser, type Page } from 'playwright-core'
 import { createLogger } from '../../src/observability/logger.ts'
 import { until } from '../support/polling.ts'
+import { runCli } from '../cli/run-cli.ts'
 import { RealMesh, strictBarrier } from '../support/real-mesh.ts'
 import { chromiumOnPath, followLink } from './browser.ts'
 
@@ -90,8 +91,34 @@ describe('the dashboard in Chromium', function () {
       await page.getByRole('button', { name: 'vault', exact: true }).click()
       await page.getByText('Payloads require an operator token.').waitFor()
       assert.doesNotMatch(await page.content(), /secret/)
+      await followLink(page, 'Messages')
+      await page.getByRole('button', { name: /vault/ }).first().click()
+      await page.getByText('Payloads require an operator token.').waitFor()
+      assert.doesNotMatch(await page.content(), /secret/)
     } finally {
       await page.close()
+      await guarded.close()
+    }
+  })
+
+  it('signs in with the link from grapevine dashboard, in a new tab and at the token prompt @ci', async () => {
+    const config = { auth: { directory: true } }
+    const guarded = await RealMesh.start({ nodeIds: ['node-0'], store: 'shared', config })
+    const { adminUrl } = guarded.node(0)
+    try {
+      const link = (await runCli(['dashboard', '--admin', adminUrl])).stdout.trim()
+      for (const isPrompting of [false, true]) {
+        const page = await browser.newPage()
+        if (isPrompting) {
+          await page.goto(adminUrl)
+          await page.getByRole('dialog').waitFor()
+        }
+        await page.goto(link, { waitUntil: 'commit' })
+        await page.getByText('seen by node-0').waitFor()
+        assert.equal(page.url(), `${adminUrl}/#/`)
+        await page.close()
+      }
+    } finally {
       await guarded.close()
     }
   })
