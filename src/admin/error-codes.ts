@@ -53,7 +53,7 @@ export const adminErrorCodes = {
   ],
   FORBIDDEN: [
     403,
-    'The route needs the operator role, or the request is cross-site.',
+    'The route needs the operator role, or the request is cross-site or has a foreign Host header.',
     'Use an operator token, and the address of the node itself.',
   ],
   INTERNAL: [500, 'The node failed to handle the request.', 'Look for `admin.request-failed` in its log.'],
