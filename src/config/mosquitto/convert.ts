@@ -76,7 +76,7 @@ export async function convertConf(file: ConfFile, aclFileFault: AclFileFault): P
   report.throwFaults()
   report.note(
     undefined,
-    'Grapevine also serves its admin API on loopback; set admin.token to keep other local users out',
+    'Grapevine also serves its admin API on loopback; it requires a token unless every MQTT client has full access',
   )
   return { values, notes: report.notes }
 }
