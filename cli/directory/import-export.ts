@@ -37,7 +37,7 @@ const REQUEST_BYTES_MAX = 512 * 1024
 const RECORD_OVERHEAD_BYTES = 48
 
 export function addImportOptions(yargs: Argv<AdminArguments>) {
-  return withLists(yargs, ['role'])
+  return withLists(yargs, ['role', 'client-id'])
     .positional('file', { type: 'string', demandOption: true })
     .option('format', { choices: IMPORT_FORMATS, demandOption: true })
     .option('acl', { ...TEXT, describe: 'ACL file that goes with the password file (mosquitto)' })
@@ -49,6 +49,10 @@ export function addImportOptions(yargs: Argv<AdminArguments>) {
     .option('digest', { choices: PBKDF2_DIGESTS, describe: 'for --hash pbkdf2: the mac_fun of EMQX' })
     .option('iterations', { ...TEXT, describe: 'for --hash pbkdf2' })
     .option('role', { ...LIST, describe: 'give every imported user this role' })
+    .option('client-id', {
+      ...LIST,
+      describe: 'limit imported users that have no client ids to this one, with ${username} and a final *',
+    })
     .option('overwrite', toggle('replace existing users and roles'))
     .option('dry-run', toggle('validate and report, but write nothing'))
 }

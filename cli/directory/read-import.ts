@@ -21,6 +21,7 @@ export interface ImportSource {
   readonly iterations?: string | undefined
   readonly 'salt-position'?: 'prefix' | 'suffix' | undefined
   readonly role?: readonly string[] | undefined
+  readonly 'client-id'?: readonly string[] | undefined
 }
 
 /** Converts and validates a whole file. Rejects with an error that names the first invalid line or entry. */
@@ -41,7 +42,7 @@ export async function readImport(
       `${directoryLimits.records.users} users and ${directoryLimits.totalBytes / 2 ** 20} MiB`,
     )
   const text = decodeText(await readLimitedFile(file, LINE_FILE_BYTES_MAX))
-  const records = new ImportedRecords(clusterRoles, role)
+  const records = new ImportedRecords(clusterRoles, role, source['client-id'])
   if (format === 'mosquitto') await fromMosquitto(records, text, acl)
   else if (format === 'dynsec') fromDynsec(records, text)
   else if (format === 'emqx') await fromEmqx(records, text, emqxHashOf(source), onProgress)

@@ -8,7 +8,7 @@ import { readImport, type ImportSource } from '../../cli/directory/read-import.t
 import type { UserRecord } from '../../core/ports/directory.ts'
 import { runCli } from '../cli/run-cli.ts'
 import { inProcessNodes } from '../data-tools/in-process-nodes.ts'
-import { allow, api, login, mayPublish, PASSWORD } from './support.ts'
+import { allow, api, login, loginCode, mayPublish, PASSWORD } from './support.ts'
 
 const HEADER = 'user_id,password_hash,salt,is_superuser\n'
 const SHA256 = { format: 'emqx', hash: 'sha256', 'salt-position': 'prefix' } as const
@@ -63,6 +63,25 @@ describe('grapevine users import', function () {
       (await run('import', path('input'), '--format', 'grapevine')).stdout,
       /0 roles\nskipped 1 existing/,
     )
+  })
+
+  it('pins the client ids of the users that have none in the file', async () => {
+    const node = await start(configOf('a', { auth: { directory: true } }))
+    const passwordHash = `$sha256$prefix$$${hash('sha256', PASSWORD)}`
+    const users = [
+      { name: 'ann', passwordHash },
+      { name: 'bob', passwordHash, clientIds: ['own'] },
+    ]
+    await writeFile(path('input'), JSON.stringify({ roles: [], users }))
+    const options = ['--format', 'grapevine', '--client-id', '${username}', '--admin', node.adminUrl]
+    assert.match((await runCli(['users', 'import', path('input'), ...options])).stdout, /imported 2 users/)
+    for (const [user, clientId, code] of [
+      ['ann', 'ann', 0],
+      ['ann', 'own', 0x85],
+      ['bob', 'own', 0],
+      ['bob', 'bob', 0x85],
+    ] as const)
+      assert.equal(await loginCode(node, user, { clientId }), code, `${user} as ${clientId}`)
   })
 
   it('reads the file that mosquitto_ctrl creates', async () => {

@@ -21,16 +21,27 @@ export class ImportedRecords {
   readonly #places = new Map<string, string>()
   readonly #clusterRoles: ReadonlySet<string>
   readonly #extraRoles: readonly string[]
+  readonly #clientIds: readonly string[]
 
-  /** Every user gets `extraRoles` in addition to its own. */
-  constructor(clusterRoles: ReadonlySet<string>, extraRoles: readonly string[]) {
+  /** Every user gets `extraRoles` in addition to its own, and `clientIds` if it has none. */
+  constructor(
+    clusterRoles: ReadonlySet<string>,
+    extraRoles: readonly string[],
+    clientIds: readonly string[] = [],
+  ) {
     this.#clusterRoles = clusterRoles
     this.#extraRoles = extraRoles
+    this.#clientIds = clientIds
   }
 
   /** The user's roles must have been added, or exist in the cluster. */
   addUser(place: string, name: unknown, fields: { readonly [Key in keyof UserRecord]?: unknown }): void {
-    const user: typeof fields = { ...fields, roles: [fields.roles ?? [], this.#extraRoles].flat() }
+    const isPinned = this.#clientIds.length > 0 && [fields.clientIds ?? []].flat().length === 0
+    const user: typeof fields = {
+      ...fields,
+      roles: [fields.roles ?? [], this.#extraRoles].flat(),
+      ...(isPinned && { clientIds: this.#clientIds }),
+    }
     const fault =
       userRecordFault(user, role => this.roles.has(role) || this.#clusterRoles.has(role)) ??
       denialFault(user.acl as UserRecord['acl'])
