@@ -15,6 +15,7 @@ import { AdminCertificate } from './admin-certificate.ts'
 import { loadAdminJwtVerifier } from './admin-jwt.ts'
 import { adminTokenFile } from './admin-token-file.ts'
 import { warnIfUnrestricted } from './auth-warnings.ts'
+import { logChangingNames } from './binding-notices.ts'
 import { tlsOptions } from './listener-options.ts'
 import { loadAccess } from './load-access.ts'
 import { NodeHooks } from './node-hooks.ts'
@@ -50,6 +51,7 @@ export async function fileFaults(config: NodeConfig, logger: Logger): Promise<st
   uses.push(
     NodeHooks.load(config, ports).then(async hooks => {
       await loadAccess(config, ports, hooks.access)
+      logChangingNames(config, hooks.access.authenticate !== undefined, logger)
       if (hooks.access.authorize === undefined) warnIfUnrestricted(config, logger)
       const file = adminTokenFile(config, hooks.access)
       if (file !== undefined)
