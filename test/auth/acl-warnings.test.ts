@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import type { DirectoryHead } from '../../core/ports/directory.ts'
 import type { LogEventFields, Logger } from '../../core/ports/logger.ts'
+import { UserEditor } from '../../src/auth/directory/record-editors.ts'
 import { roleRecordFault } from '../../src/auth/directory/record-faults.ts'
 import { configSchema } from '../../src/config/schema.ts'
 import { fileFaults } from '../../src/node/wiring/file-faults.ts'
@@ -220,6 +221,27 @@ describe('the check of a role', () => {
       deny('#'),
     ]
     assert.equal(roleRecordFault({ acl }), undefined)
+  })
+
+  it('lets an operator disable a user whose stored ACL has a denial that cannot work', async () => {
+    const config = configSchema.parse({ auth: { directory: true } })
+    const { cache } = new UserStores(config, {
+      clock: new SystemClock(),
+      random: new SystemRandom(),
+      logger: silentLogger,
+    })
+    const acl = [deny('$share/g/a')]
+    const changes: DirectoryHead['changes'] = [{ kind: 'users', name: 'ann', record: { acl } }]
+    cache.advance({ id: 'directory', sequence: 1, nonce: 'first', parent: '', changes })
+    const written: unknown[] = []
+    const editor = new UserEditor({
+      cache,
+      write: plan => Promise.resolve(void written.push(...plan())),
+      receive: () => Promise.resolve(),
+    })
+    await editor.put('ann', { disabled: true }, { isPatch: true })
+    assert.partialDeepStrictEqual(written, [{ record: { acl, disabled: true } }])
+    await assert.rejects(editor.put('ann', { acl }, { isPatch: true }), /the denial cannot work/)
   })
 
   it('loads a stored role, and names the rules that cannot work', () => {
