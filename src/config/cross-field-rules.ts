@@ -167,6 +167,15 @@ function checkTokens({ auth: { jwt } }: NodeConfig, report: ReportFault): void {
     report(path, 'is set, but no key is configured; set secretFile, publicKeyFile or jwks')
   else if (jwt.from === 'username' && jwt.claims.some(claim => claim.includes('%u')))
     report(path, 'has %u, which is unavailable when the user name carries the token (from: username)')
+  // A client chooses the value of a placeholder, so one that stands alone would match every audience.
+  else if (
+    key === 'jwks' &&
+    !jwt.claims.some(claim => /^aud=(?!(?:%[cu]|\$\{(?:clientid|username)\})+$)/.test(claim))
+  )
+    report(
+      path,
+      'needs aud=<audience> with jwks, or the tokens of other applications would be accepted; if your tokens have no claim aud, write aud= and require iss',
+    )
 }
 
 function checkDrain({ sessions }: NodeConfig, report: ReportFault): void {

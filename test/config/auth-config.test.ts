@@ -17,6 +17,8 @@ describe('JWT, HTTP and mTLS configuration', () => {
       /auth\.jwt\.jwks: cannot be combined with secretFile/,
     ],
     [{ auth: { anonymous: true, jwt: { claims: ['aud=a'] } } }, /auth\.jwt\.claims: is set, but no key/],
+    [{ auth: { jwt: { jwks: 'a', claims: ['iss=a'] } } }, /auth\.jwt\.claims: needs aud=/],
+    [{ auth: { jwt: { jwks: 'a', claims: ['aud=%c'] } } }, /auth\.jwt\.claims: needs aud=/],
     [{ auth: { jwt: { secretFile: 'a', claims: ['aud'] } } }, /expected <claim>=<value>/],
     [{ auth: { jwt: { secretFile: 'a', from: 'username', claims: ['n=%u'] } } }, /auth\.jwt\.claims: has %u/],
     [{ auth: { jwt: { secretFile: 'a' }, order: ['http'] } }, /auth\.order: does not list jwt/],
