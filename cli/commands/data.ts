@@ -5,6 +5,8 @@ import type { Argv } from 'yargs'
 import { nodeFile } from '../../src/backup/manifest.ts'
 import { loadConfig } from '../../src/config/load-config.ts'
 import type { ImportReport, Progress } from '../../src/data-tools/cluster-import.ts'
+import type { RestoredDirectory } from '../../src/data-tools/restored-directory.ts'
+import { printable } from '../../core/logging/printable.ts'
 import { counted } from '../../core/plural.ts'
 import { addConfigFlags, configSources } from '../config-flags.ts'
 import { progressBar } from '../progress-bar.ts'
@@ -13,6 +15,8 @@ import { withProgress } from '../waiting.ts'
 import { CONFIG_OPTION, defineCommand, requiredText, TEXT, toggle } from '../define-command.ts'
 import { commandLogger } from '../command-logger.ts'
 import { print } from '../io.ts'
+
+const NAMES_SHOWN_MAX = 100
 
 export const migrateCommand = defineCommand({
   command: 'migrate',
@@ -88,6 +92,7 @@ export const restoreCommand = defineCommand({
     )
     const { node, takenAtMs } = report.header
     print(`restored ${node} as of ${new Date(takenAtMs).toISOString()}: ${contentsOf(report)}`)
+    if (report.directory !== undefined) print(directorySummary(report.directory))
     const senders = [
       ...report.connectors.map(({ name, type }) => `  connector ${name} (${type})`),
       ...config.webhooks.map(({ name }) => `  webhook ${name}`),
@@ -99,6 +104,23 @@ export const restoreCommand = defineCommand({
     if (isDirectory) print(nextStep(report.remaining, argv.file))
   },
 })
+
+function directorySummary({ withPassword, withoutPassword, disabled, roleCount }: RestoredDirectory): string {
+  const list = (label: string, names: readonly string[]): string[] => {
+    const shown = names.slice(0, NAMES_SHOWN_MAX).map(name => printable(name, Infinity))
+    const rest = names.length - shown.length
+    const more = rest > 0 ? ` and ${rest} more; see grapevine users list` : ''
+    return names.length === 0 ? [] : [`  ${label}: ${shown.join(', ')}${more}`]
+  }
+  const userCount = withPassword.length + withoutPassword.length + disabled.length
+  return [
+    `put back ${counted(userCount, 'user')} and ${counted(roleCount, 'role')} as they were at the time of the backup`,
+    ...list('enabled, with the password of that time', withPassword),
+    ...list('enabled, without a password', withoutPassword),
+    ...list('disabled', disabled),
+    'warning: passwords that were replaced since then work again, and users that were deleted or disabled are back; repeat those changes before clients can connect',
+  ].join('\n')
+}
 
 function nextStep(remaining: readonly string[] | undefined, dir: string): string {
   if (remaining === undefined)

@@ -48,7 +48,7 @@ export function decodeHead(value: Uint8Array | undefined): DirectoryHead | undef
 }
 
 /** Extracts the directory from keys and values of the coordination store. Malformed records are left out. */
-function decodeDirectory(
+export function decodeDirectory(
   keys: CoordinationKeys,
   entries: Iterable<readonly [key: string, value: Uint8Array]>,
 ): DirectoryContents {

@@ -32,6 +32,7 @@ import { queuesIn, readSettings } from '../backup/cluster-settings.ts'
 import { readMember, type MemberState } from './member-records.ts'
 import { retrying, type ClusterContext } from './session-records.ts'
 import { checkTrial } from './trial-import.ts'
+import { restoredDirectory, type RestoredDirectory } from './restored-directory.ts'
 import { openWorkerStore, type WorkerStore } from './worker-stores.ts'
 
 export interface RestoreOptions {
@@ -49,6 +50,8 @@ export interface RestoreOptions {
 
 export interface RestoreReport extends ImportReport {
   readonly header: BackupHeader
+  /** Undefined if the backup has no directory, or the cluster keeps a directory that differs from it. */
+  readonly directory: RestoredDirectory | undefined
   /** The connectors of the cluster, and those that the node's configuration will create. */
   readonly connectors: readonly ConnectorDefinition[]
   /** The nodes that are still to restore. Undefined unless this restore is part of that of a whole cluster. */
@@ -115,10 +118,16 @@ async function restoreFrom(
     const merged = await retrying(context, () => readSettings(context.store, context.keys, [queueSetting]))
     const queues = new Map(queuesIn(context.keys, merged).map(({ name, connector }) => [name, connector]))
     const connectors = [...queues.values(), ...config.connectors.filter(({ name }) => !queues.has(name))]
+    const directory = await retrying(context, () => restoredDirectory(context, settings))
     const remaining = isPending ? await retrying(context, () => removePendingRestore(context, id)) : undefined
     await writeMarker(dataDir, { ...(await readMarker(dataDir)), coordination, ...trial })
     await close()
-    return { ...report, remaining, connectors: connectors.filter(connector => connector !== undefined) }
+    return {
+      ...report,
+      directory,
+      remaining,
+      connectors: connectors.filter(connector => connector !== undefined),
+    }
   } catch (error) {
     await close()
     await clear(config.node)

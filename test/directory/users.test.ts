@@ -200,6 +200,22 @@ describe('the directory of a standalone node', () => {
     }
   })
 
+  it('has its users named by the restore command', async () => {
+    await addUser(node, 'ann')
+    await addUser(node, 'bob', { disabled: true })
+    await change(node, 'PUT', 'users/lamp', {})
+    const file = await backUp(node)
+    await node.stop()
+    const { cluster, dataDir } = configOf('a', { dir: 'restored' }).node
+    const flags = ['--node.cluster', cluster, '--node.dataDir', dataDir, '--auth.anonymous']
+    const { stdout, stderr } = await runCli(['restore', file, ...flags])
+    assert.match(
+      stdout,
+      /^put back 3 users and .*\n.*with the password of that time: ann\n.*without a password: lamp\n +disabled: bob\nwarning: passwords/m,
+      stderr,
+    )
+  })
+
   it('is administered from the command line', async function () {
     this.timeout(180_000)
     const run = (line: string) => runCli([...line.split(' '), '--admin', node.adminUrl])
