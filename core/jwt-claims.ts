@@ -1,11 +1,18 @@
 /** Checks of JWT claims, for MQTT clients and for the admin API. */
+import type { TokenKey } from './token-key.ts'
 
 export type Claims = Readonly<Record<string, unknown>>
 
-/** Checks the signature and lifetime of an admin JWT. Resolves to `no-keys` if no key set has been fetched yet, and never rejects. */
-export type JwtVerifier = (
-  token: string,
-) => Promise<{ readonly claims: Claims } | { readonly refusal: string } | 'no-keys'>
+export interface VerifiedJwt {
+  readonly claims: Claims
+  readonly key: TokenKey
+}
+
+export interface JwtVerifier {
+  /** Checks the signature and lifetime of an admin JWT. Resolves to `no-keys` if no key set has been fetched yet, and never rejects. */
+  verify(token: string): Promise<VerifiedJwt | { readonly refusal: string } | 'no-keys'>
+  trusts(key: TokenKey): boolean
+}
 
 /**
  * Returns a string, boolean or number as text. Returns undefined for other types, and for numbers of magnitude 2^53 or more, which

@@ -1,4 +1,4 @@
-/** An external service that must allow a client's publishes and subscriptions, in addition to the ACLs. It is not asked about deliveries. */
+/** An external service that must allow a client's publishes and subscriptions, in addition to the ACLs. */
 import type { ClientId } from '../ids.ts'
 import type { QoS } from '../qos.ts'
 
@@ -16,7 +16,7 @@ export interface RequestingClient {
 }
 
 export interface TopicRequest {
-  readonly action: 'publish' | 'subscribe'
+  readonly action: 'publish' | 'subscribe' | 'receive'
   /** A topic, or a filter without `$share/…`. */
   readonly topic: string
   /** The group of a shared subscription. */
@@ -32,6 +32,8 @@ export type AuthorizationAnswer = boolean | { readonly fault: string }
 export interface TopicAuthorizer {
   /** How long a decision may be reused for the same connection. */
   readonly cacheMs: number
+  /** True if the service must also allow `receive` for the topic of each delivery. */
+  readonly checksDeliveries?: boolean
   /** Never rejects. May never resolve once `client.isAbandoned`. Answers can arrive in any order. */
   authorize(client: RequestingClient, request: TopicRequest): Promise<AuthorizationAnswer>
 }

@@ -1,10 +1,10 @@
 import { createHash, randomUUID } from 'node:crypto'
 import { TENANT_TOKEN_PREFIX, type TenantControl } from '../../core/ports/operator/tenant-control.ts'
 import { fullName } from '../../core/directory/tenant-names.ts'
-import type { Claims, JwtVerifier } from '../../core/jwt-claims.ts'
+import type { JwtVerifier, VerifiedJwt } from '../../core/jwt-claims.ts'
 import { refuse } from './admin-error.ts'
 import type { GeneratedToken } from './generated-token.ts'
-import { jwtIdentity, jwtRole, verifiedClaims, type JwtRules } from './jwt-identity.ts'
+import { jwtIdentity, jwtRole, verifiedJwt, type JwtRules } from './jwt-identity.ts'
 
 /** A viewer has read-only access; an operator can also make changes. */
 export type Role = 'viewer' | 'operator'
@@ -49,8 +49,8 @@ export class Callers {
   readonly #known = new Map<string, Pick<Caller, 'name' | 'role'>>()
   readonly #forwarded = new Map<string, Caller>()
   readonly #tenants: Pick<TenantControl, 'findToken'> | undefined
-  /** The claims of the callers that sent a JWT, so that a reload can check their roles again. */
-  readonly #claims = new WeakMap<Caller, Claims>()
+  /** The JWTs that callers have sent, so that a reload can check their keys and roles again. */
+  readonly #jwts = new WeakMap<Caller, VerifiedJwt>()
   #jwtRules: JwtRules | undefined
   #onReplaced: (() => void) | undefined
 
@@ -67,6 +67,11 @@ export class Callers {
       this.#known.set(digest(token), { name, role: key === 'admin.viewers' ? 'viewer' : 'operator' })
     // A configured operator token replaces the generated one.
     if (this.#known.values().some(({ role }) => role === 'operator')) this.generated = undefined
+    this.#onReplaced?.()
+  }
+
+  replaceJwtKeys(verifier: JwtVerifier | undefined): void {
+    this.verifyJwt = verifier
     this.#onReplaced?.()
   }
 
@@ -98,17 +103,20 @@ export class Callers {
       )
     const known = this.#find(token, from)
     if (known !== undefined || token === undefined || !JWT_SYNTAX.test(token)) return known
-    const claims = this.verifyJwt && (await verifiedClaims(token, this.verifyJwt))
-    if (claims === undefined || this.#jwtRules === undefined) return undefined
-    const caller = { ...jwtIdentity(claims, this.#jwtRules), from }
-    this.#claims.set(caller, claims)
+    const jwt = this.verifyJwt && (await verifiedJwt(token, this.verifyJwt))
+    if (jwt === undefined || this.#jwtRules === undefined) return undefined
+    const caller = { ...jwtIdentity(jwt.claims, this.#jwtRules), from }
+    this.#jwts.set(caller, jwt)
     return caller
   }
 
   /** Returns the role that the current configuration gives to a caller who was authenticated earlier with this header. */
   currentRole(caller: Caller, authorization: string | undefined): Role | undefined {
-    const claims = this.#claims.get(caller)
-    if (claims !== undefined) return this.#jwtRules && jwtRole(claims, this.#jwtRules)
+    const jwt = this.#jwts.get(caller)
+    if (jwt !== undefined)
+      return this.verifyJwt?.trusts(jwt.key) === true
+        ? this.#jwtRules && jwtRole(jwt.claims, this.#jwtRules)
+        : undefined
     return this.#find(bearerToken(authorization), caller.from)?.role
   }
 

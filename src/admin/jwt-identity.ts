@@ -1,5 +1,11 @@
 /** Single sign-on: derives a caller's name and role from the claims of a verified JWT. */
-import { hasClaim, parseClaim, type Claims, type JwtVerifier } from '../../core/jwt-claims.ts'
+import {
+  hasClaim,
+  parseClaim,
+  type Claims,
+  type JwtVerifier,
+  type VerifiedJwt,
+} from '../../core/jwt-claims.ts'
 import { printable } from '../../core/logging/printable.ts'
 import type { NodeConfig } from '../config/schema.ts'
 import { refuse } from './admin-error.ts'
@@ -10,14 +16,14 @@ export type JwtRules = Omit<NodeConfig['admin']['jwt'], 'jwks'>
 const NAME_LENGTH_MAX = 256
 
 /** Refuses the request unless the token's signature and lifetime are valid. */
-export async function verifiedClaims(token: string, verify: JwtVerifier): Promise<Claims> {
-  const result = await verify(token)
+export async function verifiedJwt(token: string, verifier: JwtVerifier): Promise<VerifiedJwt> {
+  const result = await verifier.verify(token)
   if (result === 'no-keys')
     refuse(
       'JWKS_UNAVAILABLE',
       'this node cannot fetch admin.jwt.jwks; see its log, and use an admin token meanwhile',
     )
-  return 'claims' in result ? result.claims : refuseJwt(result.refusal)
+  return 'claims' in result ? result : refuseJwt(result.refusal)
 }
 
 /** Refuses the request unless the claims identify a person or program that has a role. */

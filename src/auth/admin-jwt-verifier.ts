@@ -15,16 +15,21 @@ export async function loadJwtVerifier(
   ports: ClockAndLogger,
   cache: KeySetCache,
 ): Promise<JwtVerifier> {
-  const verify = (await loadTokenVerifier({ jwks }, await readCaFile(caFile), ports, 'admin.jwt', cache))!
-  return token =>
-    verify(token, {
-      requiredClaims: ['exp'],
-      clockTolerance: CLOCK_TOLERANCE_SECONDS,
-      currentDate: new Date(ports.clock.wallNow()),
-    }).then(
-      claims => ({ claims }),
-      (error: unknown) => (error instanceof KeysMissing ? 'no-keys' : { refusal: reasonOf(error) }),
-    )
+  const keys = (await loadTokenVerifier({ jwks }, await readCaFile(caFile), ports, 'admin.jwt', cache))!
+  return {
+    trusts: key => keys.trusts(key),
+    verify: token =>
+      keys
+        .verify(token, {
+          requiredClaims: ['exp'],
+          clockTolerance: CLOCK_TOLERANCE_SECONDS,
+          currentDate: new Date(ports.clock.wallNow()),
+        })
+        .then(
+          ({ payload, key }) => ({ claims: payload, key }),
+          (error: unknown) => (error instanceof KeysMissing ? 'no-keys' : { refusal: reasonOf(error) }),
+        ),
+  }
 }
 
 function reasonOf(error: unknown): string {

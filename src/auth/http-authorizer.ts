@@ -38,12 +38,13 @@ export async function loadHttpAuthorizer(
   const template = { method, url, headers, body }
   const sendsUsername = JSON.stringify(template).includes('${username}')
   let hasReportedIgnore = false
-  return { cacheMs, authorize: format === 'emqx' ? askEmqx : askGoAuth }
+  return { cacheMs, checksDeliveries: format !== 'emqx', authorize: format === 'emqx' ? askEmqx : askGoAuth }
 
   async function askGoAuth(client: RequestingClient, request: TopicRequest): Promise<AuthorizationAnswer> {
     const { action, topic, group } = request
     if (action === 'publish') return await ask(client, request, { acc: ACC.write })
-    // Mosquitto asks about the filter as the client wrote it, and then about reading each message. One request stands for all messages.
+    if (action === 'receive') return await ask(client, request, { acc: ACC.read })
+    // Mosquitto asks about the filter as the client wrote it. The second request refuses a subscription that could receive nothing.
     const fullFilter = group === undefined ? topic : `$share/${group}/${topic}`
     const decision = await ask(client, { ...request, topic: fullFilter }, { acc: ACC.subscribe })
     return decision === true ? await ask(client, request, { acc: ACC.read }) : decision
@@ -63,12 +64,13 @@ export async function loadHttpAuthorizer(
     extraFields?: { readonly acc: number },
     username = client.username,
   ): Promise<AuthorizationAnswer> {
+    const sentAction = action === 'publish' ? action : 'subscribe'
     const values = {
       clientid: client.clientId,
       username,
       peerhost: addressOf(client.remote),
-      action,
-      access: ACCESS[action],
+      action: sentAction,
+      access: ACCESS[sentAction],
       topic,
       qos: String(qos),
       retain: String(retain),

@@ -1,12 +1,13 @@
 /**
  * Authentication by a JSON Web Token (RFC 7519) in the password or user name. A client without a token goes to the next
- * source, but one with an invalid token is refused. An accepted client is disconnected when its token expires.
+ * source, but one with an invalid token is refused. An accepted client is disconnected when its token expires, or its key is no longer trusted.
  */
 import { decodeProtectedHeader, errors, type JWTPayload } from 'jose'
 import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import { errorMessage } from '../../core/errors.ts'
 import { claimText, hasClaim, parseClaim } from '../../core/jwt-claims.ts'
 import type { CredentialSource, Credentials, Verdict } from '../../core/ports/access-policy.ts'
+import { TokenKey } from '../../core/token-key.ts'
 import { isAbsent } from './client-acl.ts'
 import { grantOf, pinnedIdFault } from './client-grant.ts'
 import { readCaFile } from './http-caller.ts'
@@ -45,7 +46,7 @@ export async function loadJwtCredentials(
   cache?: KeySetCache,
 ): Promise<CredentialSource | undefined> {
   const { jwt, caFile } = auth
-  const verify = await loadTokenVerifier(jwt, await readCaFile(caFile), ports, 'auth.jwt', cache)
+  const keys = await loadTokenVerifier(jwt, await readCaFile(caFile), ports, 'auth.jwt', cache)
   if (jwt.jwks !== undefined && !jwt.claims.some(claim => /^(?:iss|aud)=./.test(claim)))
     ports.logger.warn(
       'auth.jwt.jwks is set without an issuer or audience, so tokens of every tenant that shares these keys are accepted; add iss=… to auth.jwt.claims',
@@ -56,12 +57,12 @@ export async function loadJwtCredentials(
       'auth.jwt.claims names no audience, so tokens with the claim aud are refused; if yours have one, add aud=<its value>',
       { event: 'auth.jwt-no-audience' },
     )
-  return verify && jwtCredentials(auth, verify, ports)
+  return keys && jwtCredentials(auth, keys, ports)
 }
 
 function jwtCredentials(
   { jwt: options, http }: AuthSettings,
-  verify: TokenVerifier,
+  keys: TokenVerifier,
   ports: ClockAndLogger,
 ): CredentialSource {
   const hasAuthorizer = http?.authorize.url !== undefined
@@ -70,7 +71,7 @@ function jwtCredentials(
     .map(claim => parseClaim(claim.replaceAll('${username}', '%u').replaceAll('${clientid}', '%c')))
   const hasAudience = claims.some(([name]) => name === 'aud')
   const usernameClaim = options.usernameClaim ?? claims.find(([, value]) => value === '%u')?.[0] ?? 'sub'
-  return { check }
+  return { check, isProofValid: (_username, proof) => proof instanceof TokenKey && keys.trusts(proof) }
 
   function check(credentials: Credentials, done: (verdict: Verdict) => void): void {
     const { username, password } = credentials
@@ -87,7 +88,7 @@ function jwtCredentials(
   ): Promise<Verdict> {
     try {
       // jose rounds the current time down to whole seconds, so its time checks are disabled in favour of `checkTimes`.
-      const payload = await verify(token, { clockTolerance: Number.MAX_VALUE })
+      const { payload, key } = await keys.verify(token, { clockTolerance: Number.MAX_VALUE })
       checkTimes(payload)
       // RFC 7519 section 4.1.3: a recipient that does not find itself in `aud` must reject the token.
       if (!hasAudience && !isAbsent(payload.aud))
@@ -106,7 +107,7 @@ function jwtCredentials(
       return {
         type: 'allowed',
         username: client.username,
-        grant: grantOf({ expiresAt: exp, acl, attributes }, client, hasAuthorizer),
+        grant: { ...grantOf({ expiresAt: exp, acl, attributes }, client, hasAuthorizer), proof: key },
       }
     } catch (error) {
       const detail = `its token was not accepted: ${reasonOf(error)}`

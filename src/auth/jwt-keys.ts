@@ -1,21 +1,15 @@
 /** Loads the keys for JWT verification from a file or a JWKS URL. */
-import { createPublicKey } from 'node:crypto'
-import {
-  createLocalJWKSet,
-  errors,
-  jwtVerify,
-  type JSONWebKeySet,
-  type JWTPayload,
-  type JWTVerifyGetKey,
-  type JWTVerifyOptions,
-} from 'jose'
+import { createPublicKey, createSecretKey } from 'node:crypto'
+import { errors, jwtVerify, type JWTVerifyOptions } from 'jose'
 import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import { decodePem, decodeSecret, decodeText } from '../../core/decode-text.ts'
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
 import { isPlaceholder, PLACEHOLDER_IN_FILE } from '../../core/placeholder.ts'
 import { within } from '../../core/promises.ts'
+import type { TokenKey } from '../../core/token-key.ts'
 import { KEY_FILE_BYTES_MAX, readLimitedFile } from './auth-file.ts'
 import { HttpCaller } from './http-caller.ts'
+import { KeySet, tokenKeyOf, type VerifiedToken } from './key-set.ts'
 
 /** The configured source of the JWT verification keys. At most one field is set. */
 export interface TokenKeys {
@@ -25,15 +19,19 @@ export interface TokenKeys {
   readonly jwks?: string | undefined
 }
 
-/** Returns the token's claims. Rejects if the token is invalid, and with KeysMissing if no key set is available. */
-export type TokenVerifier = (token: string, options: JWTVerifyOptions) => Promise<JWTPayload>
+export interface TokenVerifier {
+  /** Rejects if the token is invalid, and with KeysMissing if no key set is available. */
+  verify(token: string, options: JWTVerifyOptions): Promise<VerifiedToken>
+  /** False if a key that has verified a token has been replaced or withdrawn since. Refreshes an old key set in the background. */
+  trusts(key: TokenKey): boolean
+}
 
 /** No key set has been fetched yet; the same token may be accepted later. */
 export class KeysMissing extends Error {}
 
 /** Holds the latest keys from a JWKS URL. A verifier that is given a filled cache refreshes it at its first use. */
 export interface KeySetCache {
-  keys?: JWTVerifyGetKey
+  keys?: KeySet
 }
 
 /**
@@ -65,8 +63,9 @@ async function readSecret(setting: string, path: string): Promise<TokenVerifier>
   )
   if (secret.length === 0) throw unusable(setting, path, 'it is empty')
   if (isPlaceholder(secret.toString())) throw unusable(setting, path, PLACEHOLDER_IN_FILE)
-  return async (token, options) =>
-    (await jwtVerify(token, secret, { ...options, algorithms: SECRET_ALGORITHMS })).payload
+  return singleKey(tokenKeyOf(createSecretKey(secret)), (token, options) =>
+    jwtVerify(token, secret, { ...options, algorithms: SECRET_ALGORITHMS }),
+  )
 }
 
 /** False for a binary key. Random bytes after a byte order mark are often valid UTF-16, but hardly ever contain an ASCII character. */
@@ -80,15 +79,25 @@ function isText(bytes: Buffer): boolean {
 }
 
 /** Accepts a PEM public key or certificate. */
-async function readPublicKey(setting: string, path: string): Promise<TokenVerifier> {
-  const key = await readKeyFile(setting, path, contents => createPublicKey(decodePem(contents)))
-  return async (token, options) => (await jwtVerify(token, key, options)).payload
+function readPublicKey(setting: string, path: string): Promise<TokenVerifier> {
+  return readKeyFile(setting, path, contents => {
+    const key = createPublicKey(decodePem(contents))
+    return singleKey(tokenKeyOf(key), (token, options) => jwtVerify(token, key, options))
+  })
 }
 
-async function readKeySet(setting: string, path: string): Promise<TokenVerifier> {
-  const parse = (contents: Buffer) => createLocalJWKSet(JSON.parse(decodeText(contents)) as JSONWebKeySet)
-  const keys = await readKeyFile(setting, path, parse)
-  return (token, options) => verifyBySet(token, keys, options)
+function singleKey(
+  key: TokenKey,
+  verify: (token: string, options: JWTVerifyOptions) => Promise<Pick<VerifiedToken, 'payload'>>,
+): TokenVerifier {
+  return {
+    verify: async (token, options) => ({ payload: (await verify(token, options)).payload, key }),
+    trusts: ({ fingerprint }) => fingerprint === key.fingerprint,
+  }
+}
+
+function readKeySet(setting: string, path: string): Promise<TokenVerifier> {
+  return readKeyFile(setting, path, contents => new KeySet(JSON.parse(decodeText(contents))))
 }
 
 async function readKeyFile<T>(setting: string, path: string, parse: (contents: Buffer) => T): Promise<T> {
@@ -105,27 +114,6 @@ function unusable(setting: string, path: string, reason: string, cause?: unknown
     `cannot use ${path} to verify tokens: ${reason}; correct ${setting} or the file`,
     { cause },
   )
-}
-
-async function verifyBySet(
-  token: string,
-  keys: JWTVerifyGetKey,
-  options: JWTVerifyOptions,
-): Promise<JWTPayload> {
-  try {
-    return (await jwtVerify(token, keys, options)).payload
-  } catch (error) {
-    if (!(error instanceof errors.JWKSMultipleMatchingKeys)) throw error
-    // Several keys match the token's header, for example because it has no `kid`, so try each of them.
-    for await (const key of error) {
-      try {
-        return (await jwtVerify(token, key, options)).payload
-      } catch (fault) {
-        if (!(fault instanceof errors.JWSSignatureVerificationFailed)) throw fault
-      }
-    }
-    throw new errors.JWSSignatureVerificationFailed()
-  }
 }
 
 const MAX_AGE_MS = 300_000
@@ -145,10 +133,17 @@ function remoteKeySet(caller: HttpCaller, cache: KeySetCache, ports: ClockAndLog
   /** Resolves when the refresh of an old key set has ended or has taken `REFRESH_WAIT_MS`. */
   let refreshWait: Promise<void> | undefined
 
-  return async (token, options) => {
+  return { verify, trusts }
+
+  function trusts(key: TokenKey): boolean {
+    refreshIfOld()
+    return cache.keys?.trusts(key) === true
+  }
+
+  async function verify(token: string, options: JWTVerifyOptions): Promise<VerifiedToken> {
     const keys = await currentKeys()
     try {
-      return await verifyBySet(token, keys, options)
+      return await keys.verify(token, options)
     } catch (error) {
       if (
         !(error instanceof errors.JWKSNoMatchingKey) &&
@@ -157,19 +152,23 @@ function remoteKeySet(caller: HttpCaller, cache: KeySetCache, ports: ClockAndLog
         throw error
       const next = await latestKeys()
       if (next === keys) throw error
-      return verifyBySet(token, next, options)
+      return next.verify(token, options)
     }
   }
 
-  async function currentKeys(): Promise<JWTVerifyGetKey> {
+  async function currentKeys(): Promise<KeySet> {
     if (cache.keys === undefined) return latestKeys()
-    if (clock.now() - fetchedAtMs > MAX_AGE_MS)
-      refreshWait = within(clock, REFRESH_WAIT_MS, (fetching ??= fetchKeys()))
+    refreshIfOld()
     await refreshWait
     return cache.keys
   }
 
-  async function latestKeys(): Promise<JWTVerifyGetKey> {
+  function refreshIfOld(): void {
+    if (clock.now() - fetchedAtMs > MAX_AGE_MS)
+      refreshWait = within(clock, REFRESH_WAIT_MS, (fetching ??= fetchKeys()))
+  }
+
+  async function latestKeys(): Promise<KeySet> {
     if (clock.now() - fetchedAtMs > PAUSE_MS) fetching ??= fetchKeys()
     await fetching
     if (cache.keys === undefined) throw new KeysMissing(`no keys are available: ${caller.name} ${fault}`)
@@ -181,7 +180,7 @@ function remoteKeySet(caller: HttpCaller, cache: KeySetCache, ports: ClockAndLog
     try {
       const { status, json } = await caller.fetchJson()
       if (status !== 200) throw new Error(`answered HTTP ${status}`)
-      cache.keys = createLocalJWKSet(json as JSONWebKeySet) // validates the structure
+      cache.keys = new KeySet(json)
     } catch (error) {
       fault =
         error instanceof errors.JWKSInvalid ? 'answered JSON that is not a key set' : errorMessage(error)

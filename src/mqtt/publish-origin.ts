@@ -2,6 +2,7 @@
 import type { HeldPublisher } from '../../core/ports/routing.ts'
 import type { ClientId } from '../../core/ids.ts'
 import type { ClientRights } from '../../core/ports/access-policy.ts'
+import type { StoredIdentity } from '../../core/ports/storage/session-journal.ts'
 import type { LateWill } from '../../core/retained/late-will.ts'
 import type { QueueDeliveries } from './session/session-client.ts'
 import type { Subscriber } from './session/slow-subscribers.ts'
@@ -74,7 +75,7 @@ export const sources = {
   },
   /** A redriven MQTT 3 message that had failed at every attempt. It passed the ACL when it arrived. */
   refused: { kind: 'client', message: 'stored', retainRefusal: 'acknowledged', queueRefusal: 'always' },
-  /** A delayed message that is due. It passed the ACL, the hook and the rules when it arrived. */
+  /** A delayed message that is due. It passed the hook and the rules when it arrived, and its scheduler has checked its publisher. */
   delayed: {
     kind: 'queue',
     skipsPipeline: true,
@@ -108,7 +109,8 @@ export interface PublishOrigin {
   /** The authenticated user. */
   readonly username?: string | undefined
   /** Absent if no ACL applies. */
-  readonly rights?: Pick<ClientRights, 'mayWrite' | 'mayWriteDelayed'> | undefined
+  readonly rights?:
+    (Pick<ClientRights, 'mayWrite' | 'mayWriteDelayed'> & { record?(): StoredIdentity }) | undefined
   /** If set, the outcome does not wait for slow subscribers. They hold this instead. */
   readonly backpressure?: HeldPublisher | undefined
   /** Set for a will or other message that is published some time after its connection ended. */

@@ -154,23 +154,34 @@ describe('single sign-on with admin.jwt', function () {
     assert.match((await status({ exp: 1 })).stderr, /the JWT was refused: it has expired/)
   })
 
-  it('applies reloaded claims, and aborts only the requests that lose their role', async () => {
-    const beginPublish = async (token: string) => {
-      const headers = {
-        authorization: `Bearer ${token}`,
-        'content-type': 'application/json',
-        expect: '100-continue',
-      }
-      const publish = request(`${node.adminUrl}/api/v1/publish`, { method: 'POST', headers, agent: false })
-      const outcome = once(publish, 'response').then(
-        () => 'served',
-        () => 'aborted',
-      )
-      await once(publish, 'continue')
-      // The node verifies the JWT after it has sent 100 Continue, but before that of a later request.
-      await call(token)
-      return { publish, outcome }
+  async function beginPublish(token: string) {
+    const headers = {
+      authorization: `Bearer ${token}`,
+      'content-type': 'application/json',
+      expect: '100-continue',
     }
+    const publish = request(`${node.adminUrl}/api/v1/publish`, { method: 'POST', headers, agent: false })
+    const outcome = once(publish, 'response').then(
+      () => 'served',
+      () => 'aborted',
+    )
+    await once(publish, 'continue')
+    // The node verifies the JWT after it has sent 100 Continue, but before that of a later request.
+    await call(token)
+    return { publish, outcome }
+  }
+
+  it('aborts a request whose key a reload has removed', async () => {
+    const { publish, outcome } = await beginPublish(await sign())
+    await writeKeySet('keys.json', 'other')
+    await reload()
+    await writeKeySet('keys.json', 'provider')
+    await reload()
+    publish.end(JSON.stringify({ topic: 't', payload: 'p' }))
+    assert.equal(await outcome, 'aborted')
+  })
+
+  it('applies reloaded claims, and aborts only the requests that lose their role', async () => {
     const open = [await beginPublish(await sign()), await beginPublish(await sign({ scope: 'admin' }))]
     await configure({ operatorClaims: ['scope=admin'], viewerClaims: ['groups=ops'] })
     assert.partialDeepStrictEqual(await reload(), {

@@ -47,6 +47,14 @@ describe('HttpAuthorizer', () => {
     assert.equal(server.requests[0]?.headers['x-api-key'], 'k')
   })
 
+  it('asks only a go-auth service about deliveries', async () => {
+    assert.equal((await open()).checksDeliveries, false)
+    const authorizer = await open({ format: 'go-auth-status' }, { body: '{"topic":"${topic}"}' })
+    assert.equal(authorizer.checksDeliveries, true)
+    await authorizer.authorize(client, { action: 'receive', topic: 'a/b', qos: 0, retain: false })
+    assert.deepEqual(bodies(), [{ topic: 'a/b', acc: 1 }])
+  })
+
   it('asks a go-auth service with a numeric acc, and about a subscription twice', async () => {
     const authorizer = await open({ format: 'go-auth-status' }, { body: '{"topic":"${topic}"}' })
     await authorizer.authorize(client, publish)

@@ -19,9 +19,9 @@ describe('a secret file', () => {
 
   async function verifiesTokensOf(key: Uint8Array): Promise<void> {
     const ports = { clock: new VirtualClock(), logger: silentLogger }
-    const verify = await loadTokenVerifier({ secretFile: path() }, undefined, ports)
+    const keys = await loadTokenVerifier({ secretFile: path() }, undefined, ports)
     const token = await new SignJWT({ sub: 'lamp' }).setProtectedHeader({ alg: 'HS256' }).sign(key)
-    assert.equal((await verify?.(token, {}))?.sub, 'lamp')
+    assert.equal((await keys?.verify(token, {}))?.payload.sub, 'lamp')
   }
 
   for (const [how, contents] of Object.entries({

@@ -73,6 +73,18 @@ describe('users in PostgreSQL', () => {
     await until(async () => (await loginCode(node, 'bob', { clientId: 'filed' })) === 0)
   })
 
+  it('discards the delayed message of a user whose row has been deleted', async () => {
+    const node = await startNode()
+    await change(node, 'PUT', 'connectors/later', { definition: { type: 'delay' } })
+    await change(node, 'PUT', 'roles/authenticated', { acl: [allow('#')] })
+    const [ann, bob] = [await login(node, 'ann'), await login(node, 'bob')]
+    await bob.subscribe('#')
+    assert.equal(await mayPublish(ann, '$delayed/4/ann'), true)
+    assert.equal(await mayPublish(bob, '$delayed/4/bob'), true)
+    await server.query("DELETE FROM devices WHERE username = 'ann'")
+    assert.equal((await bob.take('publish')).topic, 'bob')
+  })
+
   it("applies a row's roles, ACL and client ids, and passes unknown users on", async () => {
     const node = await startNode()
     await change(node, 'PUT', 'roles/device', { acl: [allow('own/${username}')] })

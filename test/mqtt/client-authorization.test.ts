@@ -263,14 +263,170 @@ describe('an authorization service', () => {
       assert.equal(harness.local.subscriptionCount, 1)
     })
 
-    it('leaves a resumed session its subscriptions, until the client repeats one that is now denied', async () => {
-      await exchange(await harness.connect('c', PERSISTENT), subscription('a'), { cmd: 'disconnect' })
-      answer = () => false
-      const client = await harness.connect('c', PERSISTENT)
-      await exchange(observer, message('a'))
+    it('ends a subscription that the client repeats and that is now denied', async () => {
+      await start({}, 0)
+      const client = await harness.connect('c')
       await exchange(client, subscription('a'))
-      await exchange(observer, message('a'))
-      assert.deepEqual([client.of('suback')[0]?.granted, topicsOf(client)], [[0x87], ['a']])
+      answer = () => false
+      send(client, subscription('a'))
+      await wait(2 * SERVICE_MS)
+      assert.deepEqual(client.of('suback')[1]?.granted, [0x87])
+      assert.equal(harness.broker.sessions.held.get('c')?.subscriptions.size, 0)
+    })
+  })
+
+  describe('is asked again', () => {
+    const ROUND_MS = CACHE_MS + 2000
+
+    async function resumeWithBacklog(later: typeof answer): Promise<string[]> {
+      await exchange(await harness.connect('c', PERSISTENT), subscription('a/#', 'b'), { cmd: 'disconnect' })
+      await exchange(observer, message('a/old', { qos: 1 }), message('b', { qos: 1 }))
+      answer = later
+      const client = await harness.connect('c', PERSISTENT)
+      await wait()
+      await exchange(observer, message('a/new'))
+      return topicsOf(client)
+    }
+
+    it('before a resumed session gets its backlog', async () => {
+      assert.deepEqual(await resumeWithBacklog(({ topic }) => topic === 'b'), ['b'])
+    })
+
+    it('and takes nothing from a resumed session if it fails', async () => {
+      assert.deepEqual(await resumeWithBacklog(() => FAILURE), ['a/old', 'b', 'a/new'])
+    })
+
+    it('and does not keep a resumed session waiting if it hangs', async () => {
+      await exchange(await harness.connect('c', PERSISTENT), subscription('a'), { cmd: 'disconnect' })
+      const authorizer = { cacheMs: CACHE_MS, authorize: () => new Promise<never>(() => undefined) }
+      harness.broker.setAccess({ ...harness.broker.access, authorizer })
+      const client = await harness.connect('c', PERSISTENT)
+      await wait(3000)
+      assert.equal(client.of('connack')[0]?.sessionPresent, true)
+    })
+
+    it("about an idle client's subscription, which only a denial suspends and only an approval resumes", async () => {
+      const client = await harness.connect('c')
+      await exchange(client, subscription('a/#'))
+      for (const [topic, decision] of [
+        ['a/failed', FAILURE],
+        ['a/denied', false],
+        ['a/failed-again', FAILURE],
+        ['a/allowed', true],
+      ] as const) {
+        answer = () => decision
+        await wait(ROUND_MS)
+        await exchange(observer, message(topic))
+      }
+      assert.deepEqual(topicsOf(client), ['a/failed', 'a/allowed'])
+    })
+
+    it('at once after a reload, and an allowed SUBSCRIBE ends the suspension', async () => {
+      const client = await harness.connect('c')
+      await exchange(client, subscription('a/#'))
+      answer = () => false
+      harness.broker.setAccess()
+      await wait(2000)
+      await exchange(observer, message('a/denied'))
+      answer = () => true
+      await exchange(client, { ...subscription('a/#'), subscriptions: [{ topic: 'a/#', qos: 0 }] } as Packet)
+      await exchange(observer, message('a/allowed'))
+      assert.deepEqual(topicsOf(client), ['a/allowed'])
+    })
+
+    it("and a denied member's shared messages go to another member", async () => {
+      const denied = await harness.connect('denied', { properties: { receiveMaximum: 1 } })
+      await exchange(denied, subscription('$share/g/a'))
+      await exchange(observer, ...[1, 2, 3].map(messageId => message('a', { qos: 1, messageId })))
+      const other = await harness.connect('other', { username: 'root' })
+      await exchange(other, subscription('$share/g/a'))
+      answer = () => false
+      await wait(ROUND_MS)
+      await exchange(observer, message('a', { qos: 1 }))
+      assert.deepEqual([topicsOf(denied).length, topicsOf(other).length], [1, 3])
+    })
+
+    it('about a will, which a denial discards', async () => {
+      const clients = [await harness.connect('a', willOn('kept')), await harness.connect('b', willOn('lost'))]
+      await wait()
+      answer = ({ topic }) => topic === 'kept' && FAILURE
+      await wait(ROUND_MS)
+      for (const client of clients) client.vanish()
+      await wait()
+      assert.deepEqual(topicsOf(observer), ['kept'])
+    })
+
+    it('not about an automatic subscription', async () => {
+      await start({}, CACHE_MS, { autoSubscribe: [{ filter: 'secret/${clientid}', qos: 1 }] })
+      const client = await harness.connect('c')
+      await wait(ROUND_MS)
+      await exchange(observer, message('secret/c'))
+      assert.deepEqual([asked, topicsOf(client)], [[], ['secret/c']])
+    })
+
+    it('at a limited rate, until every client has had its turn', async () => {
+      const filters = (id: number) => Array.from({ length: 20 }, (_, i) => `${id}/${i}`)
+      for (let id = 0; id < 40; id++) send(await harness.connect(`c${id}`), subscription(...filters(id)))
+      await wait(2000)
+      asked = []
+      harness.broker.setAccess()
+      await wait(2000)
+      assert.ok(asked.length <= 400, String(asked.length))
+      await wait(4000)
+      assert.deepEqual([asked.length, new Set(askedTopics()).size], [800, 800])
+    })
+  })
+
+  describe('that decides deliveries', () => {
+    let client: MemoryClient
+
+    beforeEach(async () => {
+      const { access } = harness.broker
+      harness.broker.setAccess({ ...access, authorizer: { ...access.authorizer!, checksDeliveries: true } })
+      client = await harness.connect('c')
+    })
+
+    for (const qos of [0, 1] as const) {
+      const publishAll = (...topics: string[]) =>
+        exchange(observer, ...topics.map((topic, i) => message(topic, { qos, payload: String(i) })))
+
+      it(`withholds a denied topic inside an allowed filter, and asks once per topic, at QoS ${qos}`, async () => {
+        await exchange(client, subscription('a/#'))
+        await publishAll('a/open', 'a/secret', 'a/open', 'a/secret', 'a/open')
+        assert.deepEqual(
+          client.of('publish').map(({ payload }) => String(payload)),
+          ['0', '2', '4'],
+        )
+        assert.deepEqual(askedTopics(), ['a/#', 'a/open', 'a/secret'])
+      })
+
+      it(`applies a changed answer to the first message after cacheMs, at QoS ${qos}`, async () => {
+        await exchange(client, subscription('a/#'))
+        await publishAll('a/1')
+        answer = ({ topic }) => topic !== 'a/1'
+        await wait(CACHE_MS)
+        await publishAll('a/1', 'a/2')
+        assert.deepEqual(topicsOf(client), ['a/1', 'a/2'])
+      })
+
+      it(`keeps its last decisions while it fails, and sends no undecided topic, at QoS ${qos}`, async () => {
+        await exchange(client, subscription('a/#'))
+        await publishAll('a/open', 'a/secret')
+        answer = () => FAILURE
+        await wait(CACHE_MS)
+        await publishAll('a/open', 'a/secret', 'a/new')
+        assert.deepEqual(topicsOf(client), ['a/open', 'a/open'])
+        answer = () => true
+        await wait(3000)
+        assert.deepEqual(topicsOf(client).slice(2), qos === 0 ? [] : ['a/new'])
+      })
+    }
+
+    it('sends every allowed retained message, however many must be decided', async () => {
+      const topics = Array.from({ length: 200 }, (_, i) => `a/${i}`)
+      await exchange(observer, ...['a/secret', ...topics].map(topic => message(topic, { retain: true })))
+      await exchange(client, subscription('a/#'))
+      assert.deepEqual(topicsOf(client).sort(), topics.sort())
     })
   })
 

@@ -5,6 +5,7 @@
 import { MinHeap } from '../../../core/collections/min-heap.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
+import type { AccessPolicy } from '../../../core/ports/access-policy.ts'
 import type { ClockAndLogger } from '../../../core/ports/base-ports.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { SenderStatus } from '../../../core/ports/connectors.ts'
@@ -16,6 +17,7 @@ import { queuedBytes, type Publication } from '../../../core/publication.ts'
 import { isEnvelopeTopic, type DelayDefinition } from '../../../core/queues/delay-queue.ts'
 import { levelsMatch } from '../../../core/topic.ts'
 import { headerOf, unwrap, type EnvelopeHeader } from '../../mqtt/delayed/envelope.ts'
+import { revocationCheck } from '../../mqtt/delayed/publisher-check.ts'
 import { awaitedBacklogPosition } from '../../mqtt/migration/tail-marks.ts'
 import { lacksSpace } from '../../mqtt/publish-refusals.ts'
 import type { QueueDispatcher } from '../../queues/partition/queue-dispatcher.ts'
@@ -29,6 +31,8 @@ const SWEEP_INTERVAL_MS = 1000
 const RETRY_MS = 1000
 /** Covers the rounding of the timeline, on which messages expire. */
 const EXPIRY_MARGIN_MS = 10
+/** How long before a message is due its publisher's row is requested from PostgreSQL. */
+const LOOKUP_LEAD_MS = 2000
 /** Due messages that are examined in one turn, including those that are set aside for a slow subscriber. */
 const DUE_PER_TURN_MAX = 5000
 const DISCARDS_PER_COMMIT_MAX = 2048
@@ -44,14 +48,17 @@ export interface DelayPorts extends ClockAndLogger {
   publish(message: Publication, backpressure: HeldPublisher): Promise<Refusal | undefined>
   whenCommitted(): Promise<void>
   isBanned(publisher: Pick<EnvelopeHeader, 'clientId' | 'username'>): boolean
+  access(): AccessPolicy
   tenants(): TenantRegistry | undefined
 }
 
 interface DelayedMessage {
   readonly delivery: Delivery
   readonly dueMs: number
-  /** Later than `dueMs` after a refusal, and earlier if the message expires first. */
+  /** Later than `dueMs` after a refusal, and earlier if the message expires first or its publisher must be looked up. */
   attemptAtMs: number
+  /** Set at the first attempt. */
+  isRevoked?: () => boolean
   readonly usage: Usage | undefined
 }
 
@@ -150,11 +157,12 @@ export class DelayScheduler {
   }
 
   #add(delivery: Delivery): void {
-    const { dueMs, tenant } = headerOf(delivery.publication)
+    const { dueMs, tenant, publisher } = headerOf(delivery.publication)
     const usage = tenant && this.#tenants.add(tenant, queuedBytes(delivery.publication))
     const { expiresAtMs = Infinity } = delivery.publication
     const leftMs = expiresAtMs - this.dispatcher.session.services.timeline.now()
-    const attemptAtMs = Math.min(dueMs, this.#ports.clock.wallNow() + leftMs + EXPIRY_MARGIN_MS)
+    const leadMs = publisher?.rules === undefined ? 0 : LOOKUP_LEAD_MS
+    const attemptAtMs = Math.min(dueMs - leadMs, this.#ports.clock.wallNow() + leftMs + EXPIRY_MARGIN_MS)
     this.#waiting.add({ delivery, dueMs, attemptAtMs, usage })
     this.#scheduleWake()
   }
@@ -225,11 +233,13 @@ export class DelayScheduler {
       ports.isBanned(header) ||
       (header.tenant !== undefined && isDeleted(header.tenant, ports.tenants()))
     if (isObsolete) return this.#settle(message, 'expired')
+    const isRevoked = (message.isRevoked ??= revocationCheck(() => ports.access(), header))()
     if (message.attemptAtMs < message.dueMs) {
-      // The clock was set forward, so the message has not expired after all.
+      // This attempt only started the lookup, or the clock was set forward and the message has not expired after all.
       message.attemptAtMs = message.dueMs
       return this.#waiting.add(message)
     }
+    if (isRevoked) return this.#settle(message, 'expired')
     this.#overdue.add(message)
     if (this.#paused.setAside(header.topic, message)) return
     this.#inflight++

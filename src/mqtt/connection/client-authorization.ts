@@ -12,21 +12,32 @@ import type {
   TopicRequest,
 } from '../../../core/ports/topic-authorizer.ts'
 import type { QoS } from '../../../core/qos.ts'
+import { topicMatches } from '../../../core/topic.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import { reason } from '../reason-codes.ts'
-import type { Closable } from './connection-roles.ts'
+import type { Session } from '../session/session.ts'
+import { parseFilter } from '../session/shared-filter.ts'
+import { automaticFilters } from '../subscribing/auto-subscribe.ts'
+import type { ClaimingConnection } from './connect-request.ts'
 import { PublishGate, type GatedConnection } from './publish-gate.ts'
+import { ReadGate } from './read-gate.ts'
 
 export const AUTHORIZATION_UNAVAILABLE = 'authorization is unavailable; try again later'
 
-interface AuthorizedConnection extends RequestingClient, GatedConnection, Pick<Closable, 'disconnect'> {
-  readonly grant: Grant | undefined
-  /** Serves as the current time, so that a cached decision costs no clock reading. */
-  readonly lastReceivedAtMs: number
-  readonly backlog: { readonly hasNormalDisconnect: boolean } | undefined
-  readonly detachedInput: { discard(): void } | undefined
-  readonly services: GatedConnection['services'] & Pick<MqttServices, 'access' | 'stats'>
-}
+/** With a shorter `cacheMs`, rechecks and deliveries still reuse a decision for this long. */
+const RECHECK_MS_MIN = 1000
+
+type AuthorizedConnection = RequestingClient &
+  GatedConnection &
+  ClaimingConnection & {
+    readonly session: Session | undefined
+    readonly grant: Grant | undefined
+    /** Serves as the current time, so that a cached decision costs no clock reading. */
+    readonly lastReceivedAtMs: number
+    readonly backlog: { readonly hasNormalDisconnect: boolean } | undefined
+    readonly detachedInput: { discard(): void } | undefined
+    readonly services: GatedConnection['services'] & Pick<MqttServices, 'access' | 'stats'>
+  }
 
 /** The decisions about one topic or filter, as sets of `variantOf` bits. */
 interface CacheEntry {
@@ -36,7 +47,11 @@ interface CacheEntry {
 }
 
 export class ClientAuthorization {
+  /** Present if the service decides deliveries too. */
+  readonly readGate: ReadGate | undefined
   readonly #connection: AuthorizedConnection
+  readonly #recheckMs: number
+  #recheckAtMs: number
   #isSuperuser: boolean
   /** In order of insertion. */
   #cache = new Map<string, CacheEntry>()
@@ -47,6 +62,11 @@ export class ClientAuthorization {
   constructor(connection: AuthorizedConnection) {
     this.#connection = connection
     this.#isSuperuser = isSuperuser(connection)
+    const { clock, access } = connection.services
+    const { cacheMs = 0, checksDeliveries = false } = access.policy.authorizer ?? {}
+    this.#recheckMs = Math.max(cacheMs, RECHECK_MS_MIN)
+    this.#recheckAtMs = clock.now() + this.#recheckMs
+    this.readGate = checksDeliveries ? this.#newReadGate() : undefined
   }
 
   /** Returns undefined if the packet must be retried. Reading resumes when the service has answered. */
@@ -72,24 +92,57 @@ export class ClientAuthorization {
 
   /** Asks the service unless the decision is known. Does not pause the connection. */
   async ask(request: TopicRequest): Promise<AuthorizationAnswer> {
-    const known = this.#known(request)
-    if (known !== undefined) return known
+    return this.#known(request) ?? (await this.recheck(request))
+  }
+
+  /** Asks the service even if the decision is known. */
+  async recheck(request: TopicRequest): Promise<AuthorizationAnswer> {
     const { access, stats } = this.#connection.services
     const { authorizer } = access.policy
-    if (authorizer === undefined) return true
+    if (authorizer === undefined || this.#isSuperuser) return true
     const cache = this.#cache
     stats.authorizationChecks++
     const answer = await authorizer.authorize(this.#connection, request)
     const wasReset = cache !== this.#cache // the answer may then be outdated
     if (typeof answer !== 'boolean') stats.authorizationFailures++
-    else if (authorizer.cacheMs > 0 && !wasReset) this.#remember(request, answer, authorizer.cacheMs)
+    else if (authorizer.cacheMs > 0 && !wasReset && request.action !== 'receive')
+      this.#remember(request, answer, authorizer.cacheMs)
     return answer
+  }
+
+  /** True if the subscriptions and the will are due for a recheck. The next one is then due after `cacheMs`. */
+  takeRecheckTurn(nowMs: number): boolean {
+    if (nowMs < this.#recheckAtMs) return false
+    this.#recheckAtMs = nowMs + this.#recheckMs
+    return true
   }
 
   /** Discards the cached decisions. Call after a reload, and when the client's user has changed. */
   reset(): void {
     this.#cache = new Map()
     this.#isSuperuser = isSuperuser(this.#connection)
+    this.#recheckAtMs = -Infinity
+    this.readGate?.expire()
+  }
+
+  #newReadGate(): ReadGate {
+    const connection = this.#connection
+    return new ReadGate({
+      clock: connection.services.clock,
+      cacheMs: this.#recheckMs,
+      // The decision about a subscription without wildcards covers its topic.
+      isExempt: topic =>
+        this.#isSuperuser ||
+        (connection.session?.subscriptions.get(topic) !== undefined &&
+          !connection.session.isSuspended(topic)) ||
+        automaticFilters(connection).some(text => topicMatches(parseFilter(text)?.filter ?? text, topic)),
+      ask: topic => this.recheck({ action: 'receive', topic, qos: 0, retain: false }),
+      onDecided() {
+        if (connection.state !== 'connected') return
+        connection.session?.pump()
+        connection.session?.client?.pendingRetained?.pump()
+      },
+    })
   }
 
   async #pauseAndAsk(requests: readonly TopicRequest[]): Promise<void> {
@@ -141,7 +194,7 @@ export class ClientAuthorization {
     }
     const variant = variantOf(request.action, request.qos, request.retain)
     entry.known |= variant
-    if (isAllowed) entry.allowed |= variant
+    entry.allowed = isAllowed ? entry.allowed | variant : entry.allowed & ~variant
   }
 }
 

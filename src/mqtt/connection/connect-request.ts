@@ -1,5 +1,6 @@
 import type { ClientId } from '../../../core/ids.ts'
 import type { ClaimRefusal, ConnectAttempt } from '../../../core/ports/session-ownership.ts'
+import type { AuthorizationAnswer, TopicRequest } from '../../../core/ports/topic-authorizer.ts'
 import { localClientId } from '../../../core/directory/tenant-names.ts'
 import type { MqttOptions } from '../mqtt-options.ts'
 import { reason } from '../reason-codes.ts'
@@ -25,6 +26,7 @@ export interface ClaimingConnection extends ClientIdentity, Responder, Closable,
   /** True if the unprocessed input includes a PUBLISH. */
   readonly hasBufferedPublish: boolean
   readonly services: Subscriber['services']
+  readonly authorization: { recheck(request: TopicRequest): Promise<AuthorizationAnswer> } | undefined
   retainedDelivery(session: Session): RetainedDelivery
   established(session: Session, terms: ConnectionTerms): void
 }

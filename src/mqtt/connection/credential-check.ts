@@ -101,9 +101,9 @@ export function loggableUsername(username: string | undefined): string | undefin
 
 /** Rechecks the client's certificate against the current CRLs, and its credentials against the current users if its grant has a `proof`. */
 export function isStillAuthenticated(connection: AuthenticatedConnection): boolean {
-  const { username, grant, authentication, services } = connection
+  const { username = '', grant, authentication, services } = connection
   if (connection.stream.certificate?.fault !== undefined) return false
-  if (username === undefined || grant?.proof === undefined) return true
+  if (grant?.proof === undefined) return true
   const judge =
     authentication === undefined
       ? listenerAuthOf(connection).credentials

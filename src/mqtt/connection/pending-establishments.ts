@@ -1,6 +1,6 @@
 /**
- * Sessions whose CONNACK is waiting for the journal to commit their state, for their first queued messages to be read, or for the routes
- * of their automatic subscriptions.
+ * Sessions whose CONNACK is waiting for the journal to commit their state, for their first queued messages to be read, for the routes
+ * of their automatic subscriptions, or for the authorization service.
  *
  * Invariant: there is at most one entry per client id, and each entry is removed exactly once, as ready or cancelled.
  */
@@ -20,6 +20,8 @@ export interface PendingEstablishment {
   readonly previousWill: Will | undefined
   readonly automatic: AutoSubscriptions | undefined
   isReadingQueue: boolean
+  /** True while the authorization service is asked about the subscriptions of a resumed session. */
+  isRechecking?: boolean
 }
 
 export class PendingEstablishments {
@@ -56,7 +58,8 @@ export class PendingEstablishments {
     return this.#isReady(entry) && this.#pending.get(clientId) === entry && this.#pending.delete(clientId)
   }
 
-  #isReady({ sequence, isReadingQueue, automatic }: PendingEstablishment): boolean {
+  #isReady({ sequence, isReadingQueue, isRechecking, automatic }: PendingEstablishment): boolean {
+    if (isRechecking === true) return false
     return !isReadingQueue && automatic?.isRouted !== false && sequence <= this.#journal.committed
   }
 

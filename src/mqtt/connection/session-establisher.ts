@@ -25,6 +25,7 @@ import type { Session } from '../session/session.ts'
 import { bindSession } from '../session/session-binding.ts'
 import { SessionRights } from '../session/session-rights.ts'
 import { AutoSubscriptions, sendPendingRetained } from '../subscribing/auto-subscribe.ts'
+import { recheckResumed } from '../subscribing/subscription-recheck.ts'
 import type { AbandonedSessions } from '../session/abandoned/abandoned-sessions.ts'
 import type { SessionComponents } from '../session/session-components.ts'
 
@@ -400,8 +401,17 @@ export class SessionEstablisher {
     automatic?.awaitRoutes(() => {
       if (this.#components.pending.takeIfReady(establishment)) this.#finishPending(establishment)
     })
+    this.#recheck(establishment)
     if (session.queuedCount > 0) this.#readQueue(establishment)
     if (!this.#components.pending.add(establishment)) this.#finish(establishment)
+  }
+
+  #recheck(establishment: PendingEstablishment): void {
+    const rechecked = recheckResumed(establishment.request.connection, establishment.session)?.then(() => {
+      establishment.isRechecking = false
+      if (this.#components.pending.takeIfReady(establishment)) this.#finishPending(establishment)
+    })
+    establishment.isRechecking = rechecked !== undefined
   }
 
   /** Delays CONNACK until queued messages can follow it directly, so that a client that connects only briefly gets them. */

@@ -9,6 +9,7 @@ import type { MqttServices } from '../mqtt-services.ts'
 import type { PublishOrigin } from '../publish-origin.ts'
 import { refusals, type Refusal } from '../publish-refusals.ts'
 import { wrap } from './envelope.ts'
+import { recordPublisher } from './publisher-check.ts'
 import { ClientWarning } from '../client-warning.ts'
 
 /** EMQX's limit, about 49 days. A larger number is a Unix time. */
@@ -63,7 +64,13 @@ export class DelayedIngress {
     const envelopeOf = (message: Publication): Publication | undefined => {
       const { qos, retain } = message
       const header = { dueMs, topic: message.topic, qos, retain, clientId, username, tenant }
-      return wrap(this.#envelopeTopic, header, message)
+      const publisher = recordPublisher(this.#services.access.policy, origin, topic, message)
+      // A per-client ACL can be too long for the header. The user is then still checked, but not the topic.
+      const short = publisher && { stamp: publisher.stamp, isFileUser: publisher.isFileUser }
+      return (
+        wrap(this.#envelopeTopic, { ...header, publisher }, message) ??
+        wrap(this.#envelopeTopic, { ...header, publisher: short }, message)
+      )
     }
     const message = output.message && envelopeOf(output.message)
     const copies = output.copies.flatMap(copy => envelopeOf(copy) ?? [])

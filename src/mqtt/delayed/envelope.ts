@@ -19,6 +19,18 @@ export interface EnvelopeHeader {
   readonly username?: string | undefined
   /** `createdAtMs` tells the tenant from a later one with the same name; it is 0 if the tenant's record has none. */
   readonly tenant?: { readonly name: string; readonly createdAtMs: number } | undefined
+  /** Absent in the envelopes of releases up to 0.7.0. */
+  readonly publisher?: PublisherRecord | undefined
+}
+
+export interface PublisherRecord {
+  /** See `SessionRecord.grant`. */
+  readonly rules?: string | undefined
+  /** See `IdentityStamps`. */
+  readonly stamp?: string | undefined
+  /** The topic that the ACL allowed. A rule's copy has the topic of its original here. */
+  readonly allowedTopic?: string | undefined
+  readonly isFileUser?: true | undefined
 }
 
 const PROPERTY = 'grapevine-delayed'

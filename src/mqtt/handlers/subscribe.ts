@@ -1,7 +1,6 @@
 import { limits } from '../../../core/limits.ts'
 import type { AppliedLevel } from '../../../core/ports/routing.ts'
-import type { TopicRequest } from '../../../core/ports/topic-authorizer.ts'
-import { aclTopicOf, isQueueFilter, parseQueueFilter } from '../../../core/queues/queue-names.ts'
+import { isQueueFilter } from '../../../core/queues/queue-names.ts'
 import { fullFilter } from '../../../core/directory/tenant-names.ts'
 import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts'
 import { barrierLevelOf, barrierTimeoutOf } from '../connection/barrier-level.ts'
@@ -18,7 +17,8 @@ import {
   retainedStarter,
   type GrantedSubscription,
 } from '../subscribing/grant-subscription.ts'
-import type { RequestedSubscription, SubscribePacket, UnsubscribePacket } from '../wire/control-decoder.ts'
+import { subscribeRequestOf } from '../subscribing/subscription-recheck.ts'
+import type { SubscribePacket, UnsubscribePacket } from '../wire/control-decoder.ts'
 import { encodeSuback, encodeUnsuback, subackBytes } from '../wire/control-encoder.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
@@ -71,7 +71,9 @@ export function handleSubscribe(connection: Connection, packet: SubscribePacket)
   }
   const { authorization } = connection
   const decisions = authorization?.decide(
-    subscriptions.slice(0, limits.filtersPerSubscribeMax).map(requestOf),
+    subscriptions
+      .slice(0, limits.filtersPerSubscribeMax)
+      .map(({ topic, qos }) => subscribeRequestOf(topic, qos)),
   )
   if (authorization !== undefined && decisions === undefined) return 'retry'
   authorization?.packetHandled()
@@ -84,6 +86,7 @@ export function handleSubscribe(connection: Connection, packet: SubscribePacket)
     if (barrier === undefined) return reason.implementationSpecificError
     if (i >= limits.filtersPerSubscribeMax) return overQuota(connection, session)
     if (decisions?.[i] === false) return deny(connection, session, requested.topic)
+    session.setSuspended(requested.topic, false)
     const granted = grantSubscription(connection, session, requested, subscriptionIdentifier)
     if (typeof granted === 'number') return granted
     // Queue subscriptions need no routes, so they do not wait for the barrier.
@@ -109,14 +112,7 @@ export function handleSubscribe(connection: Connection, packet: SubscribePacket)
   return 'continue'
 }
 
-/** Like the ACLs, the authorization service sees one topic for all the ways of reading a queue. */
-function requestOf({ topic: text, qos }: RequestedSubscription): TopicRequest {
-  const queue = parseQueueFilter(text)
-  const { filter, group } = parseFilter(text) ?? { filter: text, group: undefined }
-  return { action: 'subscribe', topic: queue ? aclTopicOf(queue.name) : filter, group, qos, retain: false }
-}
-
-/** Also ends an earlier subscription to the filter, which would otherwise keep delivering, because the service is not asked about deliveries. */
+/** Also ends an earlier subscription to the filter, which would otherwise keep delivering until its next recheck. */
 function deny(connection: Connection, session: Session, filter: string): number {
   connection.services.refused.deniedByService(connection, filter)
   unsubscribe(connection, session, filter)

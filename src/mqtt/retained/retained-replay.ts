@@ -97,6 +97,7 @@ export class RetainedReplay {
 
   get canSend(): boolean {
     const session = this.#session
+    if (session.readGate?.isBusy === true) return false
     return session.canTakeRetained || (this.subscription.qos === 0 && session.canTakeRetainedAtQos0)
   }
 

@@ -148,7 +148,7 @@ export class OrphanedMessages {
    */
   takeDenied(session: Session): void {
     if (session.queuedCount === 0 || session.departure !== undefined) return
-    if (!session.rights.isLimited && session.sizeLimit([]) === Infinity) return
+    if (!session.isRestricted && session.sizeLimit([]) === Infinity) return
     const denied = session.queue.takeWhere(message => session.mustPassOn(message))
     if (denied.length === 0) return
     const { journal } = this.#services

@@ -1,7 +1,8 @@
 /** Applies changed users and ACLs to the node's sessions, wills and connections. */
 import { pause } from '../../../core/backoff.ts'
 import { runSlice } from '../../../core/collections/run-slice.ts'
-import type { UserListener, UsersChange } from '../../../core/ports/access-policy.ts'
+import type { AccessPolicy, UserListener, UsersChange } from '../../../core/ports/access-policy.ts'
+import { TokenKey } from '../../../core/token-key.ts'
 import type { ClientConnection } from '../connection/client-connection.ts'
 import { isStillAuthenticated, userFaultOf } from '../connection/credential-check.ts'
 import type { MqttServices } from '../mqtt-services.ts'
@@ -9,6 +10,8 @@ import type { PublishIngress } from '../publish-ingress.ts'
 import { sources } from '../publish-origin.ts'
 import { reason } from '../reason-codes.ts'
 import { sendPendingRetained } from '../subscribing/auto-subscribe.ts'
+import { isFileUser, isRemovedFileUser } from './removed-users.ts'
+import { ServiceRechecks } from './service-rechecks.ts'
 import type { Session } from './session.ts'
 import { PublishThrottle } from '../connection/publish-throttle.ts'
 import type { SessionComponents } from './session-components.ts'
@@ -33,11 +36,16 @@ interface PendingChanges {
 const SCAN_INTERVAL_MS = 100
 const SLICE_MS = 10
 const SESSIONS_PER_SWEEP = 5000
+/** One key can have signed the tokens of a whole fleet, which would otherwise ask its issuer for new ones all at once. */
+const KEY_DISCONNECTS_PER_SECOND = 1000
 
 export class Reauthorization implements UserListener {
   readonly #services: Services
   readonly #components: Components
   readonly #unwatch: (() => void) | undefined
+  readonly #serviceRechecks: ServiceRechecks
+  /** The policy that the last `all` applied. */
+  #applied: AccessPolicy
   #pending: PendingChanges | undefined
   #lastScan: Promise<void> = Promise.resolve()
   #nextScanMs = -Infinity
@@ -47,6 +55,12 @@ export class Reauthorization implements UserListener {
     this.#services = services
     this.#components = components
     this.#unwatch = services.access.policy.rules?.users?.watch(this)
+    this.#applied = services.access.policy
+    this.#serviceRechecks = new ServiceRechecks(services.clock, {
+      connections: components.connections,
+      onSubscriptionsChanged: session => this.#reassign(session),
+      discardWill: session => this.#discardWill(session),
+    })
   }
 
   /** Rechecks everything in one turn, so that a reload is atomic. Returns the number of clients disconnected. */
@@ -54,7 +68,15 @@ export class Reauthorization implements UserListener {
     const { held, connections } = this.#components
     for (const session of held.loaded.values()) session.reauthorize()
     for (const session of held.loaded.values()) this.#reassign(session)
-    return [...connections].filter(connection => !this.#recheck(connection)).length
+    this.#discardWillsOfRemovedUsers()
+    const refused = [...connections].filter(connection => !this.#recheck(connection))
+    return refused.length + this.#disconnectUntrusted()
+  }
+
+  /** Applies the changes that come without notice: those of a key set, and of the authorization service. Call every second. */
+  poll(): void {
+    this.#disconnectUntrusted()
+    if (this.#services.access.policy.authorizer !== undefined) this.#serviceRechecks.tick()
   }
 
   onUsersChanged({ changed, deleted }: UsersChange): Promise<void> {
@@ -156,7 +178,13 @@ export class Reauthorization implements UserListener {
     connection.authorization?.reset()
     if (session !== undefined) this.#discardDeniedWill(session)
     const isCurrent = session === undefined || session.standing === 'current'
-    if (!isCurrent || !isStillAuthenticated(connection) || userFaultOf(connection) !== undefined) {
+    const isPaced =
+      connection.grant?.proof instanceof TokenKey && connection.stream.certificate?.fault === undefined
+    if (
+      !isCurrent ||
+      !(isPaced || isStillAuthenticated(connection)) ||
+      userFaultOf(connection) !== undefined
+    ) {
       connection.disconnect(
         reason.notAuthorized,
         'the user was removed, or its credentials are no longer valid',
@@ -174,10 +202,45 @@ export class Reauthorization implements UserListener {
     return true
   }
 
+  /** Disconnects some of the clients whose token's key is no longer trusted, and returns their number. */
+  #disconnectUntrusted(): number {
+    const trusted = new Set<TokenKey>()
+    let count = 0
+    for (const connection of this.#components.connections) {
+      const key = connection.grant?.proof
+      if (!(key instanceof TokenKey) || trusted.has(key) || connection.state === 'closed') continue
+      if (isStillAuthenticated(connection)) {
+        trusted.add(key)
+        continue
+      }
+      // Whoever holds a leaked key could have written the will.
+      connection.disconnect(reason.notAuthorized, 'the key of the token is no longer trusted', {
+        withWill: false,
+      })
+      if (++count === KEY_DISCONNECTS_PER_SECOND) break
+    }
+    return count
+  }
+
+  #discardWillsOfRemovedUsers(): void {
+    const { policy } = this.#services.access
+    for (const session of this.#components.held.loaded.values()) {
+      if (session.will === undefined || session.departure !== undefined) continue
+      const { username } = session.rights
+      if (isFileUser(this.#applied, username) && isRemovedFileUser(policy, username))
+        this.#discardWill(session)
+    }
+    this.#applied = policy
+  }
+
+  #discardWill(session: Session): void {
+    if (session.will !== undefined) this.#components.wills.report(session, 'cancelled')
+  }
+
   #discardDeniedWill(session: Session): void {
     if (session.will === undefined) return
     const { topic, qos, retain } = session.will.publication
     const target = this.#services.ingress.targetOf({ source: sources.will }, topic)
-    if (!session.rights.mayWrite(target, qos, retain)) this.#components.wills.report(session, 'cancelled')
+    if (!session.rights.mayWrite(target, qos, retain)) this.#discardWill(session)
   }
 }

@@ -1,5 +1,6 @@
 import type { LocalMatch } from '../../../core/ports/routing.ts'
 import type { Publication } from '../../../core/publication.ts'
+import type { ReadGate } from '../connection/read-gate.ts'
 import type { QueuedMessage } from './delivery-queue.ts'
 import type { QueuedWrites } from './queued-writes.ts'
 import type { WaitingQos0 } from './waiting-qos0.ts'
@@ -23,6 +24,7 @@ export interface AttachedConnection {
   readonly unresponsiveMs?: number
   /** A takeover is retried, for a limited time, while a PUBLISH waits at this gate (PROTOCOL 1.13). */
   readonly publishGate?: { delaysTakeover(): boolean } | undefined
+  readonly authorization?: { readonly readGate: ReadGate | undefined } | undefined
   /** Called when the session begins to hold its publishers, which then depend on the client's acknowledgements. */
   onBackpressureChanged?(): void
   /** Closes the connection from the broker's side, with a DISCONNECT if the protocol version has one. */

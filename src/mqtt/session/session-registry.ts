@@ -363,6 +363,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   #sweep(): void {
     this.wills.noteServing()
     this.#watch.check()
+    this.#reauthorization.poll()
     this.#services.ingress.checkForPause()
     this.#services.ended.summarize()
     if (!this.held.mayExpire) return

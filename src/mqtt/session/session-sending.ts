@@ -6,7 +6,9 @@ import type { LocalMatch } from '../../../core/ports/routing.ts'
 import type { QueuedRecord } from '../../../core/ports/storage/session-journal.ts'
 import { packetBytesOf, type Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
+import type { ReadGate } from '../connection/read-gate.ts'
 import { packetIdOf, type DeliveryQueue, type QueuedMessage } from './delivery-queue.ts'
+import { heldBytesOf } from './held-messages.ts'
 import type { Copy } from './overlapping-subscriptions.ts'
 import { QueuedWrites } from './queued-writes.ts'
 import type { IdentifiedCopy, SessionClient } from './session-client.ts'
@@ -121,7 +123,35 @@ export abstract class SessionSending extends SessionQueue {
       .includes(true)
   }
 
-  #write(publication: Publication, options: IdentifiedCopy, retain: boolean): boolean {
+  /** Present while the client is connected, if the authorization service decides deliveries. */
+  get readGate(): ReadGate | undefined {
+    return this.attachedClient?.connection.authorization?.readGate
+  }
+
+  #write(
+    publication: Publication,
+    options: IdentifiedCopy & { readonly group?: string | undefined },
+    retain: boolean,
+  ): boolean {
+    const gate = this.readGate
+    if (gate === undefined) return this.#writeNow(publication, options, retain)
+    const { topic } = publication
+    if (gate.isFullFor(topic)) {
+      this.countDrop('droppedQueueFull')
+      return false
+    }
+    if (gate.decide(topic) === true) return this.#writeNow(publication, options, retain)
+    const release = (mayReceive: boolean): void => {
+      if (!mayReceive) this.countDrop('droppedDenied')
+      else if (this.readGate === gate && this.mayStillSend(publication, options.group))
+        this.#writeNow(publication, options, retain)
+    }
+    if (gate.hold(topic, heldBytesOf(publication), release)) return true
+    this.countDrop('droppedDenied')
+    return false
+  }
+
+  #writeNow(publication: Publication, options: IdentifiedCopy, retain: boolean): boolean {
     const isSent = this.client?.sendUnacknowledged(publication, retain, options) === true
     if (isSent) this.services.stats.publishesSent++
     else if (this.attachedClient !== undefined) this.droppedDeliveries++
@@ -131,6 +161,9 @@ export abstract class SessionSending extends SessionQueue {
   /** Fast path: sends a new QoS 1 message, bypassing the waiting list. Returns false if it must be queued instead. */
   protected sendAtOnce(queue: DeliveryQueue, message: QueuedMessage, publication: Publication): boolean {
     const client = this.attachedClient
+    const gate = this.readGate
+    // Comes first, so that the topics of waiting messages are decided concurrently.
+    if (gate !== undefined && (gate.isBusy || gate.decide(publication.topic) !== true)) return false
     if (client === undefined || message.qos !== 1 || client.requiresCommit || !this.isClient) return false
     if (!queue.isClear || !this.services.windows.isOpen(queue, client, this.isClient)) return false
     if (this.isExpired(publication) || !client.canSendAcknowledged()) return false
@@ -204,12 +237,16 @@ export abstract class SessionSending extends SessionQueue {
         else this.services.passOnDenied(this.clientId)
         return
       }
+      const gate = this.readGate
+      const mayReceive = gate === undefined || publication === undefined || gate.decide(publication.topic)
+      if (mayReceive === undefined) return
       if (publication === undefined) {
         client.sendRelease(packetIdOf(message.position))
         queue.markSent()
       } else if (
-        message.position < this.reauthorizeBelow &&
-        !this.mayReadQueued(publication.topic, message.target?.group)
+        !mayReceive ||
+        (message.position < this.reauthorizeBelow &&
+          !this.mayReadQueued(publication.topic, message.target?.group))
       ) {
         this.#dropDenied(message, client)
       } else if (!(message.duplicate && this.isClient) && this.isExpired(publication)) {

@@ -10,7 +10,7 @@ import type { Grant, IdentityStamps } from '../../../core/ports/access-policy.ts
 import type { LocalDelivery, LocalSubscription } from '../../../core/ports/routing.ts'
 import type { SessionRecord, StoredSession, TailMark } from '../../../core/ports/storage/session-journal.ts'
 import { varintBytes } from '../../../core/publication.ts'
-import { isQueueFilter } from '../../../core/queues/queue-names.ts'
+import { aclTopicOf, isQueueFilter, parseQueueFilter } from '../../../core/queues/queue-names.ts'
 import { topicMatches } from '../../../core/topic.ts'
 import { isLinkTopic } from '../bridges/link-protocol.ts'
 import { ClientPublications } from '../connection/client-publications.ts'
@@ -51,6 +51,8 @@ export class Session extends SessionDelivery implements LocalDelivery {
   #rights = SessionRights.unidentified
   /** The subscriptions that SUBSCRIBE would now refuse, if any. They deliver nothing until the rights allow them again. */
   #refused: ReadonlyMap<string, LocalSubscription> | undefined
+  /** The `suspensionKeyOf` each subscription that the authorization service has denied since. It is neither stored nor migrated. */
+  #suspended: Set<string> | undefined
   /** The durable-queue messages that the client holds; undefined until it consumes from a queue. */
   queueDeliveries: QueueDeliveries | undefined
 
@@ -91,7 +93,8 @@ export class Session extends SessionDelivery implements LocalDelivery {
     this.#reviewSubscriptions()
     if (isSameIdentity) return
     // A login with another identity does not inherit the subscriptions that it may not make.
-    for (const text of this.#refused?.keys() ?? []) this.subscriptions.remove(text)
+    for (const text of this.#refused?.keys() ?? [])
+      if (!this.isSuspended(text)) this.subscriptions.remove(text)
     if (
       (wasLimited || this.rights.isLimited || wasLinkUser !== this.#isLinkUser) &&
       this.subscriptions.size > 0
@@ -130,15 +133,38 @@ export class Session extends SessionDelivery implements LocalDelivery {
     return timeline.wallAt(this.disconnectedAtMs) < earliestMs && earliestMs <= clock.wallNow()
   }
 
+  /** Records the authorization service's decision about a subscription, given as subscribed. Returns true if that is a change. */
+  setSuspended(text: string, isSuspended: boolean): boolean {
+    if (isSuspended === this.isSuspended(text)) return false
+    if (isSuspended) (this.#suspended ??= new Set()).add(suspensionKeyOf(text))
+    else this.#suspended?.delete(suspensionKeyOf(text))
+    this.#reviewSubscriptions()
+    return true
+  }
+
+  isSuspended(text: string): boolean {
+    return this.#suspended?.has(suspensionKeyOf(text)) === true
+  }
+
+  /** False if `mayRead` allows every topic. */
+  get isRestricted(): boolean {
+    return this.#rights.isLimited || this.#refused !== undefined
+  }
+
   #reviewSubscriptions(): void {
     const { rights } = this
     // The backlog may still have messages of a refused subscription that has been removed.
     const earlier = this.queuedCount > 0 ? (this.#refused ?? []) : []
-    const refused = rights.isLimited
-      ? [...earlier, ...this.subscriptions].filter(
-          ([, { filter, group }]) => !isQueueFilter(filter) && !rights.maySubscribe(filter, group),
-        )
-      : []
+    const candidates =
+      rights.isLimited || this.#suspended !== undefined ? [...earlier, ...this.subscriptions] : []
+    const refused = candidates.flatMap(([text, subscription]): [string, LocalSubscription][] => {
+      const { filter, group } = subscription
+      if (isQueueFilter(text))
+        return this.isSuspended(text) ? [[text, { ...subscription, filter: suspensionKeyOf(text) }]] : []
+      return this.isSuspended(text) || !rights.maySubscribe(filter, group) ? [[text, subscription]] : []
+    })
+    if (this.#suspended !== undefined)
+      this.#suspended = this.#suspended.intersection(new Set(refused.map(([text]) => suspensionKeyOf(text))))
     if (refused.length === 0 && this.#refused === undefined) return
     this.#refused = refused.length === 0 ? undefined : new Map(refused)
     this.reauthorizeBelow = this.existingQueue?.nextPosition ?? 0
@@ -420,6 +446,12 @@ export class Session extends SessionDelivery implements LocalDelivery {
     if (this.attachedClient !== undefined || !this.isJournaled || !this.isClient) return false
     return (this.departure ?? this.arrival) === undefined && this.tails.length === 0
   }
+}
+
+/** The subscriptions to one queue share their decision. */
+function suspensionKeyOf(text: string): string {
+  const queue = parseQueueFilter(text)
+  return queue ? aclTopicOf(queue.name) : text
 }
 
 const NO_TAILS: readonly TailMark[] = []

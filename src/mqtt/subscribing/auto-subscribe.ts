@@ -137,6 +137,11 @@ function holdRetained(
   return retainedStarter(connection, session, delivery, replays)
 }
 
+/** Returns the filters that `sessions.autoSubscribe` gives this client. */
+export function automaticFilters(connection: ClaimingConnection): string[] {
+  return entriesFor(connection).flatMap(({ filter }) => filterFor(connection, filter) ?? [])
+}
+
 function entriesFor({
   services,
   stream,

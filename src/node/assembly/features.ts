@@ -77,6 +77,7 @@ function delayPorts({ context, coordinator, clockSync, mqtt, bans }: CoreParts):
     whenCommitted: () => new Promise(resolve => mqtt.sessions.commits.whenCommitted(resolve)),
     isBanned: ({ clientId, username }) =>
       bans.isBanned({ clientId, username, claimedUsername: undefined, remote: '' }),
+    access: () => mqtt.access,
     tenants: () => mqtt.access.rules?.tenants,
   }
 }

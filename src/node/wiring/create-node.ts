@@ -138,7 +138,7 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
     const adminJwtKeys = {
       async reload() {
         const reloaded = await loadAdminJwtVerifier(config, ports, adminKeyCache)
-        return () => (callers.verifyJwt = reloaded)
+        return () => callers.replaceJwtKeys(reloaded)
       },
     }
     const reload = fileReloader({

@@ -275,6 +275,27 @@ describe('A message to $delayed/N/TOPIC', function () {
       assert.deepEqual(subscriber.topics, ['ok/a', 'ok/will'])
     })
 
+    it('is discarded if its user has been deleted, replaced or disabled, or has lost the permission', async () => {
+      const node = await startWithUsers()
+      const subscriber = await delay.subscribe(node, '#', ACME)
+      const record = {
+        passwordHash: PASSWORD_HASH,
+        acl: [{ permission: 'allow', action: 'all', topic: '#' }],
+      }
+      const put = (name: string, fields = {}) =>
+        edit(({ users }) => users.put(`acme:${name}`, { ...record, ...fields }, {}))
+      const names = ['kept', 'deleted', 'replaced', 'disabled', 'denied']
+      for (const name of names) await put(name)
+      for (const name of names)
+        (await delay.connect(node, { username: `acme:${name}` })).publish(`$delayed/15/${name}`)
+      for (const name of ['deleted', 'replaced']) await edit(({ users }) => users.delete(`acme:${name}`, {}))
+      await put('replaced')
+      await put('disabled', { disabled: true })
+      await put('denied', { acl: [] })
+      await delay.pass(15)
+      assert.deepEqual([subscriber.topics, delay.status.queue.expired], [['kept'], 4])
+    })
+
     it('is denied by a rule that names $delayed, also as a will, but not by a rule for all other topics', async () => {
       const node = await startWithUsers()
       const subscriber = await delay.subscribe(node, '#', ACME)
