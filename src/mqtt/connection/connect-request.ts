@@ -129,7 +129,7 @@ const EXPLANATIONS: Readonly<Record<ConnectRefusal, string>> = {
   'owner-lost': 'the node that owns the session is down; waiting for it to return',
   contended: 'other connections are competing for the session',
   quota: 'the cluster is not accepting new persistent sessions',
-  bound: 'the client id belongs to the session of another user',
+  bound: 'the client id belongs to the session of another user; an operator can release it',
   'tenant-full': 'the tenant has reached its session quota (sessionsMax)',
   full: 'this node lacks the disk space or memory for new sessions',
 }
