@@ -17,6 +17,7 @@ import type { NodeConfig } from './schema.ts'
 import { workerCount } from './worker-count.ts'
 import { postgresUrlFault } from '../postgres/postgres-url.ts'
 import { parseUserQuery } from '../postgres/user-query.ts'
+import { writesRefusedText } from '../rules/pipeline/rule-schema.ts'
 import { MANAGED_ETCD_DIR } from '../../core/managed-etcd-dir.ts'
 
 const WORKERS_NODE_ID_LENGTH_MAX = 60
@@ -42,6 +43,7 @@ const CHECKS = [
   checkQueues,
   checkAutoSubscribe,
   checkConnectors,
+  checkRules,
   checkTokens,
 ]
 
@@ -108,6 +110,13 @@ function checkAutoSubscribe({ mqtt, sessions }: NodeConfig, report: ReportFault)
     const fault = templateFault(filter, mqtt.topicLevelsMax) ?? conflictOf(filter, qos, index)
     if (fault !== undefined) report('sessions.autoSubscribe', `the filter ${JSON.stringify(filter)} ${fault}`)
   }
+}
+
+function checkRules({ rules, mqtt }: NodeConfig, report: ReportFault): void {
+  const message =
+    'its topic or stamp has a control character, such as a final line break; remove it, or set mqtt.allowControlCharacters'
+  for (const [index, rule] of rules.entries())
+    if (writesRefusedText(rule, mqtt)) report(`rules.${index}`, message)
 }
 
 function checkQueues({ queues: { declared } }: NodeConfig, report: ReportFault): void {

@@ -17,6 +17,23 @@ describe('parseConfig', () => {
     )
   })
 
+  it('refuses a rule that adds a control character to every message, unless those are allowed', () => {
+    const configWith = (action: object, allowControlCharacters = false) => ({
+      auth: { anonymous: true },
+      mqtt: { allowControlCharacters },
+      rules: [{ name: 'r', filters: ['#'], ...action }],
+    })
+    for (const action of [
+      { stamp: { site: 'a\n' } },
+      { rewrite: 'a\t' },
+      { republish: { topic: '${topic}\n' } },
+    ]) {
+      assert.throws(() => parseConfig(configWith(action)), /rules\.0: .*allowControlCharacters/)
+      parseConfig(configWith(action, true))
+    }
+    parseConfig(configWith({ stamp: { site: '${topic +\n"x"}' } }))
+  })
+
   it('requires serverReference with serverMoved', () => {
     assert.throws(
       () => parseConfig({ auth: { anonymous: true }, sessions: { serverMoved: true } }),

@@ -2,10 +2,12 @@ import { z } from 'zod'
 import { limits } from '../../../core/limits.ts'
 import { topicFilterFault } from '../../../core/topic.ts'
 import { isTenantName } from '../../../core/directory/tenant-names.ts'
+import { isRefusedText } from '../../mqtt/control-characters.ts'
 import { reason } from '../../mqtt/reason-codes.ts'
 import { compiled, expressionKeys } from './expression-keys.ts'
 import { compileSchema, unknownKeywordIn } from './json-schema.ts'
 import { MESSAGE_VARIABLES } from './scope.ts'
+import { literalText } from './template.ts'
 import { ruleName, RULES_MAX } from '../../schemas/schema-values.ts'
 
 /** The list is one value in the coordination store. */
@@ -122,6 +124,15 @@ export const rulesSchema = storedRulesSchema.superRefine((rules, context) => {
 })
 
 export type Rule = z.output<typeof ruleSchema>
+
+/** True if the rule would fail for every message, because the fixed text of a topic or stamp has a control character. */
+export function writesRefusedText(
+  { rewrite, republish, stamp = {} }: Rule,
+  mqtt: { readonly allowControlCharacters: boolean },
+): boolean {
+  const templates = [rewrite ?? republish?.topic ?? '', ...Object.values(stamp)]
+  return templates.some(template => isRefusedText(literalText(template), mqtt))
+}
 
 export function actionOf(rule: object): string {
   return ACTIONS.find(action => (rule as Partial<Rule>)[action] !== undefined) ?? 'unknown'
