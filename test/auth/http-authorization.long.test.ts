@@ -117,15 +117,18 @@ describe('HTTP authorization', function () {
         ['t/open', 0],
       ] as const)
         assert.equal(await publish(device, topic, 'x'), code)
-      assert.deepEqual(requests.at(-1), {
-        clientid: '$tenant/acme/d',
-        username: 'acme:device',
-        peerhost: '127.0.0.1',
-        action: 'publish',
-        topic: '$tenant/acme/t/open',
-        qos: '1',
-        retain: 'false',
-      })
+      assert.deepEqual(
+        requests.findLast(({ clientid }) => clientid === '$tenant/acme/d'),
+        {
+          clientid: '$tenant/acme/d',
+          username: 'acme:device',
+          peerhost: '127.0.0.1',
+          action: 'publish',
+          topic: '$tenant/acme/t/open',
+          qos: '1',
+          retain: 'false',
+        },
+      )
       await assertReceives(reader, ['t/open=x', 't/will=gone'])
       await assertReceives(member, ['t/will=gone'])
     })
@@ -136,7 +139,10 @@ describe('HTTP authorization', function () {
       await until(async () => (await granted(consumer, '$queue/jobs')) === 1)
       for (const filter of ['$queue/secret', '$queue/secret/#', '$stream/secret'])
         assert.equal(await granted(consumer, filter), 0x87)
-      assert.equal(requests.at(-1)?.['topic'], '$queue/acme:secret')
+      assert.equal(
+        requests.findLast(({ username }) => username === 'acme:consumer')?.['topic'],
+        '$queue/acme:secret',
+      )
       assert.equal(await publish(producer, '$queue/secret/a', 'x'), 0x87)
       assert.equal(await publish(producer, '$queue/jobs/a', 'x'), 0)
       await assertReceives(consumer, ['a=x'])
