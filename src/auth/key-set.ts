@@ -47,7 +47,7 @@ export class KeySet {
   async verify(token: string, options: JWTVerifyOptions): Promise<VerifiedToken> {
     try {
       const { payload, key } = await jwtVerify(token, this.#find, options)
-      return this.#verified(payload, key as webcrypto.CryptoKey)
+      return this.#verified(payload, key)
     } catch (error) {
       if (!(error instanceof errors.JWKSMultipleMatchingKeys)) throw error
       // Several keys match the token's header, for example because it has no `kid`, so try each of them.
