@@ -226,11 +226,7 @@ async function bindTls(
   refuseProxyHeaders(server, components)
   server.prependListener('connection', remoteOf) // caches the address for logging a failed handshake
   const nodeCount = countSecureConnections(server)
-  const screen = new CertificateScreen(
-    options.tls.requiresCertificate === true,
-    loaded.revocations,
-    components,
-  )
+  const screen = new CertificateScreen(options.tls.requiresCertificate === true, loaded, components)
   limitSlowHandshakes(server, components.clock)
   screenCertificates(server, screen)
   const ticketKeys =
@@ -272,6 +268,7 @@ async function bindTls(
         server.setSecureContext(context)
         ticketKeys?.renew(context.filesDigest)
         current = context
+        screen.authorities = context.authorities
         screen.revocations = context.revocations
         native?.configure(context)
       }

@@ -3,7 +3,8 @@ import type { Socket } from 'node:net'
 import type { Server, TLSSocket } from 'node:tls'
 import { errorMessage } from '../../core/errors.ts'
 import type { PeerCertificate } from '../../core/ports/byte-stream.ts'
-import { verifyReasonOf } from '../system/socket-internals.ts'
+import { parentOf, verifyReasonOf } from '../system/socket-internals.ts'
+import type { ClientAuthorities, Lineage, SentCertificates } from './client-authorities.ts'
 import type { ListenerComponents } from './listener.ts'
 import { remoteOf } from './remote-address.ts'
 import type { CertificateId } from './revocation-list.ts'
@@ -12,10 +13,7 @@ import type { Revocations } from './revocations.ts'
 export const MISSING_CERTIFICATE = 'the client presented no certificate, which tls.clientCertificate requires'
 
 /** The certificates that a client sent, and OpenSSL's verdict on them. */
-export interface ClientChain {
-  readonly leaf: X509Certificate
-  /** Lazy, because only a CRL check needs them. */
-  readonly issuers: Iterable<X509Certificate>
+export interface ClientChain extends SentCertificates {
   /** The verification error; undefined if the chain is valid. */
   readonly code: string | undefined
   /** OpenSSL's description of the error, which Node has no code for in many cases. */
@@ -26,23 +24,33 @@ export interface ClientChain {
 export interface Presented {
   readonly certificate: PeerCertificate
   readonly chain: readonly CertificateId[]
+  /** Undefined if the certificate was invalid at the handshake. */
+  readonly lineage: Lineage | undefined
   readonly screen: CertificateScreen
 }
 
 /** A listener's policy for client certificates, under either TLS engine. */
 export class CertificateScreen {
   readonly isRequired: boolean
+  /** The listener's current CAs; a reload replaces them. */
+  authorities: ClientAuthorities | undefined
   /** The listener's current CRLs; a reload replaces them. */
   revocations: Revocations | undefined
   readonly components: ListenerComponents
 
-  constructor(isRequired: boolean, revocations: Revocations | undefined, components: ListenerComponents) {
+  constructor(
+    isRequired: boolean,
+    { authorities, revocations }: Partial<Pick<CertificateScreen, 'authorities' | 'revocations'>>,
+    components: ListenerComponents,
+  ) {
     this.isRequired = isRequired
+    this.authorities = authorities
     this.revocations = revocations
     this.components = components
   }
 
-  inspect(sent: ClientChain | undefined): Presented | undefined {
+  /** `verifiedBy` are the CAs at the start of the handshake, which a reload may have replaced since. */
+  inspect(sent: ClientChain | undefined, verifiedBy = this.authorities): Presented | undefined {
     if (sent === undefined) return undefined
     const { leaf, issuers, code, reason } = sent
     let fault = code === undefined ? undefined : faultOf(code, reason)
@@ -68,12 +76,13 @@ export class CertificateScreen {
       fingerprint: hash('sha256', raw),
       raw,
     }
-    return { certificate, chain, screen: this }
+    const lineage = fault === undefined ? verifiedBy?.lineageOf(sent) : undefined
+    return { certificate, chain, lineage, screen: this }
   }
 
   /** Returns false, and records why, if a required certificate is missing or invalid. */
   admits(found: Presented | undefined, remote: string): boolean {
-    const detail = found === undefined ? MISSING_CERTIFICATE : found.certificate.fault
+    const detail = found === undefined ? MISSING_CERTIFICATE : currentCertificate(found).fault
     if (detail === undefined || !this.isRequired) return true
     this.components.ended.note('tls', { remote, detail })
     return false
@@ -90,8 +99,10 @@ const presented = new WeakMap<Socket, Presented>()
 /** Saved by `captureChain`, and kept until `chainOf` reads it after the handshake. */
 const captured = new WeakMap<Socket, Captured>()
 
-/** The client's certificate, valid or not, checked against the current CRLs. Must be cheap: a reload calls it for every client. */
-export function currentCertificate({ certificate, chain, screen }: Presented): PeerCertificate {
+/** The client's certificate, valid or not, checked against the current CAs and CRLs. Must be cheap: a reload calls it for every client. */
+export function currentCertificate({ certificate, chain, lineage, screen }: Presented): PeerCertificate {
+  if (lineage !== undefined && screen.authorities?.trusts(lineage) !== true)
+    return { ...certificate, fault: `the client certificate ${UNKNOWN_AUTHORITY}` }
   return screen.revocations?.revokes(chain) === true
     ? { ...certificate, fault: faultOf('CERT_REVOKED') }
     : certificate
@@ -104,12 +115,18 @@ export function certificateOf(socket: Socket): PeerCertificate | undefined {
 
 /** Records each client's certificate before other handlers run; closes the socket if a required one is invalid. */
 export function screenCertificates(server: Server, screen: CertificateScreen): void {
-  if (screen.isRequired || screen.revocations !== undefined)
+  /** By TCP socket, during its handshake. */
+  const verifiers = new WeakMap<Socket, ClientAuthorities | undefined>()
+  if (screen.authorities !== undefined) {
+    server.on('connection', (socket: Socket) => verifiers.set(socket, screen.authorities))
     server.on('keylog', (_line, socket) => captureChain(socket, screen))
+  }
   const handlers = server.listeners('secureConnection')
   server.removeAllListeners('secureConnection')
   server.on('secureConnection', socket => {
-    const found = screen.inspect(chainOf(socket))
+    const tcpSocket = parentOf(socket) ?? socket
+    const found = screen.inspect(chainOf(socket), verifiers.get(tcpSocket))
+    verifiers.delete(tcpSocket)
     if (found !== undefined) presented.set(socket, found)
     if (screen.admits(found, remoteOf(socket))) for (const handler of handlers) handler.call(server, socket)
     else socket.destroy()
@@ -135,7 +152,10 @@ function chainOf(socket: TLSSocket): ClientChain | undefined {
   const leaf = saved?.leaf ?? socket.getPeerX509Certificate()
   if (leaf === undefined) return undefined
   const reason = saved?.reason ?? verifyReasonOf(socket)
-  return { leaf, issuers: issuersOf(leaf), code: verificationCode(socket), reason }
+  const issuers = [...issuersOf(leaf)]
+  const issuersDer = issuers.map(({ raw }) => raw)
+  const isChainLost = socket.isSessionReused()
+  return { leaf, issuers, issuersDer, isChainLost, code: verificationCode(socket), reason }
 }
 
 function* issuersOf(leaf: X509Certificate): Generator<X509Certificate> {

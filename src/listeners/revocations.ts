@@ -9,7 +9,7 @@ import type { X509Certificate } from 'node:crypto'
 import { certificateId, type CertificateId, type RevocationList } from './revocation-list.ts'
 
 /** Maximum intermediate certificates examined per client, which bounds the signature checks that a client can cause. */
-const SENT_CERTIFICATES_MAX = 10
+export const SENT_CERTIFICATES_MAX = 10
 
 interface ChainCertificate extends CertificateId {
   readonly certificate: X509Certificate

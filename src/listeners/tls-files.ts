@@ -7,6 +7,7 @@ import { limits } from '../../core/limits.ts'
 import { completeChain, parseCertificates } from '../../core/pem-certificates.ts'
 import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import type { Logger } from '../../core/ports/logger.ts'
+import { ClientAuthorities } from './client-authorities.ts'
 import { keyExchangeGroups } from './key-exchange.ts'
 import { RevocationList } from './revocation-list.ts'
 import { Revocations } from './revocations.ts'
@@ -23,6 +24,8 @@ export interface LoadedTls extends SecureContextOptions {
   ca?: string
   crl?: Buffer[]
   handshakeTimeout?: number
+  /** The CAs of `clientCaFile`; undefined if that is not set. */
+  authorities?: ClientAuthorities
   /** The CRLs of `clientCrlFile`; undefined if that is not set. */
   revocations?: Revocations
   /** SHA-256 of the certificate, CA and CRL files. */
@@ -87,6 +90,7 @@ export async function readTlsFiles(files: TlsFiles, { clock, logger }: ClockAndL
   if (clientCaFile !== undefined) {
     options.ca = await readPem(files, 'clientCaFile')
     const authorities = checkCertificates(files, 'clientCaFile', options.ca)
+    options.authorities = new ClientAuthorities(authorities)
     digest.update(options.ca)
     validities.push(...certificateValidities(`${section}.clientCaFile`, authorities))
   }

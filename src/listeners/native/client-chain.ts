@@ -29,7 +29,9 @@ export function clientChain({
   if (leaf === undefined) return undefined
   return {
     leaf: fromDer(leaf),
-    issuers: parsed(issuers),
+    issuers: { [Symbol.iterator]: () => parsed(issuers) },
+    issuersDer: issuers,
+    isChainLost: false,
     code: verifyError === 0 ? undefined : (VERIFY_CODES[verifyError] ?? 'UNSPECIFIED'),
     reason: verifyReason,
   }

@@ -3,6 +3,7 @@ import type { Server } from 'node:tls'
 import { errorMessage } from '../../../core/errors.ts'
 import type { ByteStream } from '../../../core/ports/byte-stream.ts'
 import { handleOf, socketInternals } from '../../system/socket-internals.ts'
+import type { ClientAuthorities } from '../client-authorities.ts'
 import type { ConnectionLimit } from '../connection-limit.ts'
 import type { ListenerComponents } from '../listener.ts'
 import { clientDescriptorsMax } from '../open-files.ts'
@@ -92,7 +93,8 @@ export class NativeTls implements StreamOwner {
   }
 
   #adopt(socket: Socket): void {
-    const { components, limit } = this.#parts
+    const { components, limit, screen } = this.#parts
+    const { authorities } = screen
     const { engine } = this.dispatcher
     const handle = handleOf(socket)
     if (this.#context === undefined || handle === undefined) return this.#serveWithNode(socket)
@@ -120,7 +122,7 @@ export class NativeTls implements StreamOwner {
       if (unsupportedInput !== undefined)
         setImmediate(() => this.#returnToNode(fd, unsupportedInput, remote, ticketIssuer))
       else if (error !== undefined) this.#fail(abortReason ?? error, remote)
-      else this.#establish(result, remote)
+      else this.#establish(result, remote, authorities)
     })
   }
 
@@ -138,9 +140,9 @@ export class NativeTls implements StreamOwner {
     this.#parts.limit.release()
   }
 
-  #establish(result: HandshakeResult, remote: string): void {
+  #establish(result: HandshakeResult, remote: string, verifiedBy: ClientAuthorities | undefined): void {
     const { screen, accept } = this.#parts
-    const presented = screen.inspect(clientChain(result))
+    const presented = screen.inspect(clientChain(result), verifiedBy)
     const stream = new NativeStream(this, result.fd, remote, presented)
     this.streamCount++
     this.dispatcher.add(result.fd, stream)

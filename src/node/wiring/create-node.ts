@@ -202,9 +202,9 @@ function watchCertificates(
 ): CertificateWatcher[] {
   const servers = [...listeners, admin].filter(({ tls }) => tls !== undefined)
   return servers.map(server => {
-    const watcher = new CertificateWatcher(server, logger, ({ clientCrlFile }) => {
+    const watcher = new CertificateWatcher(server, logger, ({ clientCaFile }) => {
       tlsEngines.logChanges()
-      if (clientCrlFile !== undefined) broker.mqtt.sessions.reauthorize()
+      if (clientCaFile !== undefined) broker.mqtt.sessions.reauthorize()
     })
     const timer = clock.repeat(CERTIFICATE_POLL_MS, () => void watcher.poll())
     closers.add(() => timer.cancel())
