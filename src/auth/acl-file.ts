@@ -141,6 +141,20 @@ function check({ filter, permission, isPattern, user }: AclLine, line: number, w
     )
   if (filter.includes('${'))
     warnings.addIneffective(line, isAllowed, '${…} is literal text; use %c or %u in a pattern line')
+  if (/^(read|write|readwrite|deny)\s/.test(filter))
+    warnings.addIneffective(
+      line,
+      isAllowed,
+      'a line has only one access type, and deny covers both directions',
+    )
+  if (/^(["']).*\1$/.test(filter))
+    warnings.addIneffective(line, isAllowed, 'quotes are part of the topic; remove the quotes')
+  if (!isPattern && /\s#/.test(user ?? ''))
+    warnings.addIneffective(
+      line,
+      isAllowed,
+      'the user name includes a comment; move that to a line of its own',
+    )
   if (permission === 'write' && isReservedTopic(filter))
     warnings.add(line, 'no client can publish below $SYS; remove the rule')
 }

@@ -17,6 +17,8 @@ type Message = Pick<Publication, 'topic' | 'payload' | 'retain' | 'properties'>
 /** The characters that `isMqttString` refuses in strict mode. */
 const CONTROL_CHARACTERS = /[\p{Cc}\p{Noncharacter_Code_Point}]/gu
 
+export const HAS_CONTROL = 'contains a control character or non-character (mqtt.allowControlCharacters)'
+
 export function isRefusedText(text: string, { allowControlCharacters }: Options): boolean {
   return allowControlCharacters !== true && text.search(CONTROL_CHARACTERS) !== -1
 }

@@ -116,6 +116,11 @@ describe('the check of an acl.conf', () => {
 
 describe("the check of Mosquitto's ACL file", () => {
   itWarns('mosquitto', 'topic a\nuser u\ntopic $SYS/#\npattern %u/%c', PASSWORDS)
+  itWarns('mosquitto', 'user u\ntopic deny write keys/1', PASSWORDS, /^refused 2: .* only one access type/)
+  itWarns('mosquitto', 'pattern deny "keys/1"', PASSWORDS, /^refused 1: .* remove the quotes/)
+  itWarns('mosquitto', 'user u # ops\ntopic deny keys/1', PASSWORDS, /^refused 2: .* a line of its own/)
+  itWarns('mosquitto', 'user u\ntopic read "a"', PASSWORDS, /^2: .* remove the quotes/)
+  itWarns('mosquitto', 'user desk#2\ntopic deny reading room/1\ntopic deny read', PASSWORDS)
   itWarns(
     'mosquitto',
     'topic a\nuser u\ntopic b\npattern %u',

@@ -61,6 +61,14 @@ describe('control characters and non-characters', () => {
     }
   })
 
+  it('are refused in a user name that comes from a token, certificate or hook', async () => {
+    harness.broker.setAccess({
+      credentials: { check: (_, done) => done({ type: 'allowed', username: 'a\nb' }) },
+    })
+    const client = await harness.connect('c')
+    assert.equal(client.of('connack')[0]?.reasonCode, 0x86)
+  })
+
   it('make an MQTT 5 message fail with a reason code, and the client stays connected', async () => {
     const client = await harness.connect('c')
     // A topic that repeats would be cached.

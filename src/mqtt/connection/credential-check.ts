@@ -1,5 +1,6 @@
 import type { ClientId } from '../../../core/ids.ts'
 import type { ListenerAuth, Grant, UserFault, Verdict } from '../../../core/ports/access-policy.ts'
+import { HAS_CONTROL, isRefusedText } from '../control-characters.ts'
 import { reason } from '../reason-codes.ts'
 import type { ConnectPacket } from '../wire/connect-decoder.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'
@@ -35,6 +36,10 @@ export function checkCredentials(
   const username = packet.username === '' ? undefined : packet.username
   const conclude = (verdict: Verdict): SinkAction => {
     if (verdict.type === 'allowed') {
+      if (isRefusedText(verdict.username ?? '', connection.services.options)) {
+        const detail = `the authenticated user name ${HAS_CONTROL}`
+        return end.onRefused(reason.badUserNameOrPassword, detail, detail)
+      }
       const claimed = verdict.username === undefined ? loggableUsername(username) : undefined
       const { rules } = connection.services.access.policy
       const grant = claimed === undefined ? undefined : rules?.claim?.(claimed, verdict.grant)

@@ -12,7 +12,7 @@ import {
   loggableUsername,
   userFaultOf,
 } from '../connection/credential-check.ts'
-import { isRefusedText, textRefusalOf } from '../control-characters.ts'
+import { HAS_CONTROL, isRefusedText, textRefusalOf } from '../control-characters.ts'
 import { delayTargetOf } from '../delayed/delayed-ingress.ts'
 import { refusals, type Refusal } from '../publish-refusals.ts'
 import { protocolError, reason } from '../reason-codes.ts'
@@ -163,7 +163,6 @@ export function handleConnect(
   })
 }
 
-const HAS_CONTROL = 'contains a control character or non-character (mqtt.allowControlCharacters)'
 const BANNED = 'an operator has banned the client, its user or its address'
 
 /**
