@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { hashPassword } from '../../src/auth/password-hash.ts'
+import { runCli } from '../cli/run-cli.ts'
 import { startBroker, type TestBroker } from '../support/broker.ts'
 import { RawClient } from '../support/raw-client.ts'
 
@@ -88,13 +89,15 @@ describe('authentication and ACLs', () => {
     await writer.disconnect()
   })
 
-  it('applies the ACL of the new user to queued and new messages when another user resumes the session', async () => {
+  it('applies the ACL of the new user to queued and new messages when another user resumes a released session', async () => {
     const session = { clientId: 'device', clean: false, properties: { sessionExpiryInterval: 100 } }
     const writer = await open('writer')
     const first = await open('writer', session)
     await first.subscribe([{ topic: '#', qos: 1, rh: 2 }])
     await first.disconnect()
     for (const topic of ['open/a', 'closed/a']) await writer.publishThrough(topic, topic, { qos: 1 })
+    const released = await runCli(['sessions', 'device', '--release', '--admin', broker.adminUrl])
+    assert.equal(released.code, 0, released.stderr)
     const second = await open('reader', session)
     await writer.publishThrough('closed/b', 'closed/b', { qos: 1 })
     assert.deepEqual(await second.drainPayloads(), ['open/a'])

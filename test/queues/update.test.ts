@@ -140,7 +140,8 @@ describe('updating a durable queue on two real nodes', function () {
       assert.match(await response.text(), message)
       assert.equal(response.status, status)
     }
-    assert.deepEqual(await show('d'), before)
+    // With `sharesDisk`, `maxBytes` follows the free disk space.
+    assert.deepEqual({ ...(await show('d')), maxBytes: before.maxBytes }, before)
     assert.equal((await update('unknown', { attemptsMax: 9 })).status, 404)
   })
 })

@@ -40,6 +40,7 @@ export interface TestBroker {
   readonly port: number
   /** Port of the WebSocket listener, whose path is `/mqtt`. */
   readonly webSocketPort: number
+  readonly adminUrl: string
   /** URLs of the listeners other than `mqtt.listeners`, by protocol. */
   readonly urls: Readonly<Record<string, string>>
   /** URLs of `mqtt.listeners`, by name. */
@@ -106,6 +107,7 @@ export async function startBroker(options: TestBrokerOptions = {}): Promise<Test
   ]
   return {
     port: portOf('mqtt'),
+    adminUrl: node.adminUrl,
     webSocketPort: portOf('ws'),
     urls: Object.fromEntries(own.map(url => [url.slice(0, url.indexOf(':')), url])),
     listeners: Object.fromEntries(further.map(({ name }, index) => [name, others[index] ?? ''])),
