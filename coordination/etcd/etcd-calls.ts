@@ -133,7 +133,7 @@ export class EtcdCalls {
 
 /** A rejected certificate can also show as a plain reset, and the last attempt may only run out of time. */
 function explains(earlier: EtcdFault, later: EtcdFault): boolean {
-  if (earlier.name === 'name-unknown') return later.name === 'late'
+  if (earlier.name === 'name-unknown' || earlier.name === 'no-connection') return later.name === 'late'
   return NEEDS_OPERATOR.has(earlier.name) && !NEEDS_OPERATOR.has(later.name)
 }
 

@@ -34,6 +34,11 @@ describe('EtcdCalls', () => {
     assert.equal(await faultAfter(...errors), 'name-unknown')
   })
 
+  it('reports a failed connection although the last attempt ran out of time', async () => {
+    const errors = ['14 UNAVAILABLE: Failed to connect', '4 DEADLINE_EXCEEDED: Deadline exceeded']
+    assert.equal(await faultAfter(...errors), 'no-connection')
+  })
+
   it('reports that the endpoint is a learner although it had no leader at first', async () => {
     assert.equal(await faultAfter('14 UNAVAILABLE: etcdserver: no leader', LEARNER), 'learner')
   })
