@@ -80,7 +80,7 @@ export const marksFormat = objectFormat<SessionMarks>({
   queue: ['queue', queue],
 })
 
-/** A subscriber's record is stored again for each will that it receives, with all the recent ids, so their JSON is cached. */
+/** A subscriber's record is stored again whenever it receives wills, with all the recent ids, so their JSON is cached. */
 const willIdJson = new WeakMap<MessageId, string>()
 
 export function stringifyMarks(marks: SessionMarks): string {

@@ -37,6 +37,7 @@ interface HistoryOwner {
   readonly clientId: ClientId
   readonly isJournaled: boolean
   readonly isClient: boolean
+  readonly isEnded: boolean
   readonly queue: DeliveryQueue
   readonly subscriptions: Pick<SessionSubscriptions, 'kindFor'>
   readonly departure: DepartureMark | undefined
@@ -59,6 +60,7 @@ export class SessionHistory {
   #watermarkGroup: number | undefined
   /** Ids of recently received wills. The leader may republish a dead node's will, even after this session migrates. */
   #hadWills: readonly MessageId[] = []
+  #hasUnsavedWills = false
   /** Wills received while departing. They go into the migration tail; if the snapshot listed them, the new owner would drop them. */
   #tailWills: readonly MessageId[] | undefined
   readonly #session: HistoryOwner
@@ -212,9 +214,22 @@ export class SessionHistory {
     if (this.#hasWill(will)) return false
     if (this.#session.departure === undefined) {
       this.#hadWills = latestWills(this.#hadWills, [will])
-      this.#session.saveRecord()
+      this.#saveWillsSoon()
     } else this.#tailWills = latestWills(this.#tailWills ?? [], [will])
     return true
+  }
+
+  /**
+   * A record with many will ids takes several kilobytes, so a burst of wills stores it once. The microtask runs before the event loop
+   * continues, so the record normally shares a write with the messages.
+   */
+  #saveWillsSoon(): void {
+    if (this.#hasUnsavedWills) return
+    this.#hasUnsavedWills = true
+    queueMicrotask(() => {
+      this.#hasUnsavedWills = false
+      if (!this.#session.isEnded) this.#session.saveRecord()
+    })
   }
 
   /** Call when a migration has been aborted, so that the session keeps its tail. The caller stores the record. */

@@ -140,7 +140,7 @@ export abstract class SessionDelivery extends SessionSending {
 
   /**
    * For a will at QoS ≥ 1 to a journaled session, records its id and returns false if the session has already received it. Otherwise
-   * returns true. Must be called in the same journal batch that enqueues the message.
+   * returns true. Must be called in the same task that enqueues the message.
    */
   recordWill({ id, qos }: Publication): boolean {
     if (!isWillId(id) || qos === 0 || !this.isJournaled || this.isEnded) return true
