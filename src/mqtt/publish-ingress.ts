@@ -435,7 +435,7 @@ export class PublishIngress {
       slot !== undefined &&
       (source.queueRefusal === 'always' || (source.queueRefusal === 'unretained' && !message.retain))
     // The queue itself would report that it is full, and an MQTT 3 client would repeat the message without end.
-    if (mayRefuse && source === sources.client && queues?.exceedsMaxBytes(message) === true) {
+    if (slot !== undefined && source === sources.client && queues?.exceedsMaxBytes(message) === true) {
       this.#services.stats.publishesUnqueued++
       return refusals.queueTooSmall
     }

@@ -80,6 +80,25 @@ describe('the default dead-letter queue', function () {
     assert.deepEqual(world.receivedBy('worker'), ['p-1', 'p-2', 'p-3', 'p-2', 'p-3'])
   })
 
+  for (const topic of ['in/$ack', 'in/$grown'])
+    it(`keeps and redrives a message to ${topic}, which ends like a control topic of a queue`, async () => {
+      await start(3, { ...JOBS, filters: ['in/#'] })
+      publisher.publish(topic, 1)
+      await world.clock.advance(3000)
+      assert.deepEqual([statusOf('jobs')?.messages, statusOf(DEAD)?.messages], [0, 1])
+      reasonCode = 0
+      await run(queues().redrive(DEAD, 1, new Set(['jobs'])))
+      await world.clock.advance(1000)
+      assert.deepEqual(world.receivedBy('worker'), ['p-1', 'p-1'])
+    })
+
+  it('leaves a message parked whose topic is too long for a prefix', async () => {
+    await start(3, { ...JOBS, filters: ['in/#'] })
+    publisher.publish(`in/${'x'.repeat(65_532)}`, 1)
+    await world.clock.advance(3000)
+    assert.partialDeepStrictEqual(statusOf('jobs'), { messages: 1, parked: 1 })
+  })
+
   it('takes no message that a consumer only asks to retry', async () => {
     await start(1)
     reasonCode = 0x80

@@ -139,6 +139,15 @@ describe('An MQTT 3 message that fails at every attempt', function () {
     assert.deepEqual([modern.codes, await redrive(), lettersIn('jobs').length], [[0x97], 2, 2])
   })
 
+  it('does not apply to MQTT 5, which gets a reason code for a message that a queue cannot store', async () => {
+    await start({ nodes: 2, queues: [{ ...defaults, name: 'jobs', filters: [], maxBytes: 2000 }] })
+    const modern = await cluster.connect(node)
+    modern.publish('$queue/jobs/a', 'x'.repeat(3000), { retain: true })
+    modern.publish('$queue/jobs/a/$grown')
+    await cluster.pass(0.5)
+    assert.deepEqual(modern.codes, [0x97, 0x90])
+  })
+
   it("is kept if it exceeds the delay connector's maxBytes", async () => {
     await start()
     await cluster.apply({ maxBytes: 2000 })

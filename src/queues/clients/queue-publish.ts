@@ -5,7 +5,7 @@
 import type { MessageRef, QueueDeclaration } from '../../../core/ports/queues.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { isDefaultDeadLetters } from '../../../core/queues/dead-letter-queue.ts'
-import { topicAckOf, queueBase, queueOfTopic } from '../../../core/queues/queue-names.ts'
+import { isResizeMarkerTopic, topicAckOf, queueBase, queueOfTopic } from '../../../core/queues/queue-names.ts'
 import { reason } from '../../mqtt/reason-codes.ts'
 import { packetType } from '../../mqtt/wire/packet-types.ts'
 import { encodeUserProperty, userPropertiesNamed } from '../../mqtt/wire/properties.ts'
@@ -44,6 +44,7 @@ export function handleTopicAck(
   { topic, properties }: Pick<Publication, 'topic' | 'properties'>,
 ): Refusal | 'handled' | undefined {
   if (isClosedToClients(declarations.get(queueOfTopic(topic)))) return refusals.closedQueue
+  if (isResizeMarkerTopic(topic)) return refusals.reservedQueueTopic
   const ack = topicAckOf(topic)
   if (ack === undefined) return undefined
   const named = (name: string): string =>

@@ -4,7 +4,12 @@ import { TopicHasher } from '../../../core/interest-hash.ts'
 import type { DeadLetterOrigin, DeadLetterReason, Delivery } from '../../../core/ports/queues.ts'
 import type { MessageId, Publication } from '../../../core/publication.ts'
 import { defaultDeadLettersOf, webhookSource } from '../../../core/queues/dead-letter-queue.ts'
-import { isGroupName, publishedTopic, queuePrefix } from '../../../core/queues/queue-names.ts'
+import {
+  isGroupName,
+  isResizeMarkerTopic,
+  publishedTopic,
+  queuePrefix,
+} from '../../../core/queues/queue-names.ts'
 import { packetType } from '../../mqtt/wire/packet-types.ts'
 import { encodeUserProperty, userPropertiesNamed, walkProperties } from '../../mqtt/wire/properties.ts'
 import { metadataOf, publishedExpiryOf, withMetadata } from './message-metadata.ts'
@@ -45,6 +50,11 @@ function transferId(queueId: string, position: number): MessageId {
 /** True if a queue transferred the message. The id decides, because a client can forge the dead-letter properties but not an id. */
 export function isTransferred({ id }: Publication): boolean {
   return id !== undefined && id.incarnation >= DEAD_LETTERS_FROM
+}
+
+/** The topic alone does not tell, because a transferred message has a queue's prefix before a topic that its publisher chose. */
+export function isResizeMarker(publication: Publication): boolean {
+  return isResizeMarkerTopic(publication.topic) && !isTransferred(publication)
 }
 
 function transferOf({ position, publication }: Message, queueId: string, topic: string): Publication {

@@ -1,10 +1,11 @@
 import { mix32, TopicHasher } from '../../../core/interest-hash.ts'
 import type { QueueDeclaration } from '../../../core/ports/queues.ts'
 import type { Publication } from '../../../core/publication.ts'
-import { isResizeMarkerTopic, orderingKeyOf } from '../../../core/queues/queue-names.ts'
+import { orderingKeyOf } from '../../../core/queues/queue-names.ts'
 import { shareOfRoute, type PartitionShare } from '../../../core/queues/queue-partitions.ts'
 import { packetType } from '../../mqtt/wire/packet-types.ts'
 import { userPropertiesNamed } from '../../mqtt/wire/properties.ts'
+import { isResizeMarker } from './dead-letter.ts'
 
 const KEY_PROPERTY = 'partition-key'
 
@@ -28,7 +29,7 @@ const SHARES_MAX = 10_000
  */
 function isInShare({ index, count, isOrdered }: PartitionShare, publication: Publication): boolean {
   const { id, topic } = publication
-  if (isResizeMarkerTopic(topic)) return true
+  if (isResizeMarker(publication)) return true
   const key = partitionKeyOf(publication)
   if (key === undefined && !isOrdered && id !== undefined)
     return (mix32(id.number ^ id.incarnation) >>> 0) % count === index

@@ -25,7 +25,6 @@ import {
   isGroupName,
   isQueueFilter,
   isRefusableTopic,
-  isResizeMarkerTopic,
   queueNameOf,
   queuePrefix,
 } from '../../../core/queues/queue-names.ts'
@@ -38,7 +37,7 @@ import {
 import type { DeliveryQueue } from '../../mqtt/session/delivery-queue.ts'
 import type { SweptMessage } from '../../mqtt/session/message-expiry.ts'
 import { Session } from '../../mqtt/session/session.ts'
-import { isTransferred, parseTarget, type TargetedMessage } from './dead-letter.ts'
+import { isResizeMarker, isTransferred, parseTarget, type TargetedMessage } from './dead-letter.ts'
 import { EnqueueTimes } from './enqueue-times.ts'
 import { RecentIds } from './recent-ids.ts'
 import { isFor } from './key-order.ts'
@@ -287,7 +286,7 @@ export class QueueSession extends Session {
    * that group alone.
    */
   override hasRoomFor(publication: Publication): boolean {
-    if (isResizeMarkerTopic(publication.topic) || isDefaultDeadLetters(this.#declaration())) return true
+    if (isResizeMarker(publication) || isDefaultDeadLetters(this.#declaration())) return true
     if (!this.#isForThisPartition(publication)) return true
     const name = this.#queueName
     if (isGroupName(name) && !publication.topic.startsWith(queuePrefix(name))) return true
@@ -316,7 +315,7 @@ export class QueueSession extends Session {
   }
 
   override addsToBacklog(publication: Publication): boolean {
-    if (isResizeMarkerTopic(publication.topic) || isDefaultDeadLetters(this.#declaration())) return false
+    if (isResizeMarker(publication) || isDefaultDeadLetters(this.#declaration())) return false
     if (this.departure !== undefined && !super.addsToBacklog(publication)) return false
     // A message has no id before it is routed, and may then belong to any partition.
     return publication.id === undefined || this.#isForThisPartition(publication)
@@ -407,11 +406,12 @@ export class QueueSession extends Session {
     isPossiblyMissed?: boolean,
   ): void {
     const { id } = publication
-    if (isResizeMarkerTopic(publication.topic)) {
+    if (isResizeMarker(publication)) {
       if (id !== undefined) this.generations.set(id.incarnation, publication.resizeNumber ?? 0)
       return
     }
-    if (topicAckOf(publication.topic) !== undefined || !this.#isForThisPartition(publication)) return
+    if (topicAckOf(publication.topic) !== undefined && !isTransferred(publication)) return
+    if (!this.#isForThisPartition(publication)) return
     if (isHiddenDeletion(publication, this.services.options)) return
     const targeted = parseTarget(publication)
     // A queue's consumer groups also subscribe to its topic, so ignore a transfer that targets a different queue.
