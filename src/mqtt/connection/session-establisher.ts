@@ -1,10 +1,9 @@
 /**
- * Establishes the session for a CONNECT: claims the client id, resumes or creates the session, and sends CONNACK.
+ * Establishes the session for a CONNECT: claims the client id, resumes or creates the session, and passes it to `SessionAttacher`.
  *
  * `SessionOwnership` decides who owns a client id. This class stores no sessions and serves none before its claim has
- * succeeded. Invariants: at most one claim per client id is in progress, and it serves the latest CONNECT; CONNACK for
- * a journaled session is sent only after its commit; Session Present is 1 only if the session is on this node or has migrated here
- * [MQTT-3.2.2-3], and an earlier CONNACK has announced it.
+ * succeeded. Invariants: at most one claim per client id is in progress, and it serves the latest CONNECT; a session is resumed only
+ * if it is on this node or has migrated here [MQTT-3.2.2-3].
  *
  * A CONNECT that makes a will on this node due takes two rounds (PROTOCOL 11.6). The first claims the session as it is, so that a refusal
  * changes nothing, and then closes the old connection. The second begins once the will is confirmed.
@@ -16,16 +15,13 @@ import type { ClaimAnswer, ClaimRequest } from '../../../core/ports/session-owne
 import type { UserVerdict } from '../../../core/user-binding.ts'
 import { ConnackEncoder, refuseConnect, type ConnectClaims, type ConnectRequest } from './connect-request.ts'
 import type { ConnectionServices } from './connection-services.ts'
-import type { PendingEstablishment } from './pending-establishments.ts'
+import { SessionAttacher } from './session-attacher.ts'
 import type { SessionArrivals } from '../migration/session-arrivals.ts'
 import type { HeldSessions } from '../session/held-sessions.ts'
 import { makeSession } from '../queue-port.ts'
 import type { Wills } from '../wills/wills.ts'
 import type { Session } from '../session/session.ts'
-import { bindSession } from '../session/session-binding.ts'
 import { SessionRights } from '../session/session-rights.ts'
-import { AutoSubscriptions, sendPendingRetained } from '../subscribing/auto-subscribe.ts'
-import { recheckResumed } from '../subscribing/subscription-recheck.ts'
 import type { AbandonedSessions } from '../session/abandoned/abandoned-sessions.ts'
 import type { SessionComponents } from '../session/session-components.ts'
 
@@ -44,6 +40,7 @@ export class SessionEstablisher {
   readonly #held: HeldSessions
   readonly #wills: Wills
   readonly #connacks: ConnackEncoder
+  readonly #attacher: SessionAttacher
   /**
    * CONNECTs that wait for a claim that is not their user's, because its outcome decides whom the session is bound to, or for a CONNECT
    * with a PUBLISH behind it, which a takeover would discard.
@@ -57,6 +54,9 @@ export class SessionEstablisher {
     this.#held = components.held
     this.#wills = components.wills
     this.#connacks = new ConnackEncoder(services.options)
+    this.#attacher = new SessionAttacher(services, components, this.#connacks, clientId =>
+      this.#resumeDeferred(clientId),
+    )
   }
 
   /** Finds, claims and attaches the session for a CONNECT, and sends CONNACK, possibly asynchronously. */
@@ -150,17 +150,12 @@ export class SessionEstablisher {
   }
 
   onCommitted(): void {
-    for (const ready of this.#components.pending.takeReady()) this.#finishPending(ready)
+    this.#attacher.onCommitted()
   }
 
   /** Call when a connection closes before its CONNACK, because other CONNECTs may be waiting for it. */
   onAborted(clientId: ClientId): void {
     if (this.#deferred.has(clientId)) this.#services.clock.defer(() => this.#resumeDeferred(clientId))
-  }
-
-  #finishPending(establishment: PendingEstablishment): void {
-    this.#finish(establishment)
-    this.#resumeDeferred(establishment.request.clientId)
   }
 
   /** True if the node has no capacity for a new session. A persistent one needs disk and memory, others only memory. */
@@ -278,7 +273,7 @@ export class SessionEstablisher {
       const session = this.#held.get(clientId)
       if (session?.disconnectedAtMs !== undefined && session.departure === undefined)
         this.#wills.report(session, 'offline')
-      this.#storeWillAndExpiry(clientId)
+      this.#held.storeWillAndExpiry(clientId)
       return
     }
     const { token, resumableToken, isTransferred } = answer
@@ -297,17 +292,8 @@ export class SessionEstablisher {
       if (claimed !== request)
         void this.#services.ownership.setWill(clientId, token, this.#storedWillOf(request))
       this.#establish(request, token, isResumable)
-      if (claimed !== request) this.#storeWillAndExpiry(clientId)
+      if (claimed !== request) this.#held.storeWillAndExpiry(clientId)
     }
-  }
-
-  /** Writes a claimed session's current will and expiry to the coordination store, where a claim may have stored different ones. */
-  #storeWillAndExpiry(clientId: ClientId): void {
-    const session = this.#held.get(clientId)
-    if (session?.isClaimed !== true) return
-    const { token, expiryIntervalSeconds } = session
-    this.#wills.store(session)
-    this.#services.ownership.setExpiry(clientId, token, expiryIntervalSeconds)
   }
 
   /** Completes a claim without a client: keeps a resumable session, creates a queue's session, or else releases the ownership. */
@@ -324,7 +310,7 @@ export class SessionEstablisher {
     session.isClaimed = true
     session.cancelDeparture()
     this.#held.markOffline(session)
-    this.#storeWillAndExpiry(clientId)
+    this.#held.storeWillAndExpiry(clientId)
   }
 
   /** Ends the first round: closes the old connection and publishes its will. The session itself is left to the second round. */
@@ -359,122 +345,11 @@ export class SessionEstablisher {
     else if (this.#lacksSpaceForWill(request)) refuseConnect(request, 'full')
     if (connection.state === 'closed')
       return this.#finishClaimWithoutClient(clientId, token, decision === 'resume')
-    if (held !== undefined && decision === 'resume') return this.#attach(request, held, token)
+    if (held !== undefined && decision === 'resume') return this.#attacher.attach(request, held, token)
     if (held !== undefined) this.#held.end(held, held.expiryIntervalSeconds > 0 ? 'anew' : 'connection', true)
     const session = makeSession(clientId, token, true, this.#services)
     session.isUnannounced = true
-    this.#attach(request, session, token)
-  }
-
-  #attach(request: ConnectRequest, session: Session, token: FencingToken): void {
-    const { clientId, connection } = request
-    const { journal, ownership } = this.#services
-    const previousWill = session.will
-    session.token = token
-    session.isClaimed = true
-    session.cancelDeparture()
-    session.expiryIntervalSeconds = request.expiryIntervalSeconds
-    session.disconnectedAtMs = undefined
-    session.widenWindow(this.#services.windows.negotiate(request.receiveMaximum))
-    session.limitPacketSize(request.packetBytesMax)
-    bindSession(session, connection.username ?? '', this.#services)
-    session.identify(connection.username, connection.grant?.rules)
-    this.#held.put(session)
-    if (session.expiryIntervalSeconds > 0 || session.isJournaled || ownership.isWillLeftOut(clientId)) {
-      session.isJournaled = true
-      journal.putSession(session.record())
-    }
-    this.#wills.arm(session, request.will)
-    this.#claims.delete(clientId)
-    this.#components.orphans.takeDenied(session)
-    session.endDetachedRetained()
-    const automatic = AutoSubscriptions.add(connection, session)
-    const sequence = session.isJournaled ? journal.appended : 0
-    const establishment = {
-      sequence,
-      request,
-      session,
-      previousWill,
-      automatic,
-      isReadingQueue: false,
-    }
-    automatic?.awaitRoutes(() => {
-      if (this.#components.pending.takeIfReady(establishment)) this.#finishPending(establishment)
-    })
-    this.#recheck(establishment)
-    if (session.queuedCount > 0) this.#readQueue(establishment)
-    if (!this.#components.pending.add(establishment)) this.#finish(establishment)
-  }
-
-  #recheck(establishment: PendingEstablishment): void {
-    const rechecked = recheckResumed(establishment.request.connection, establishment.session)?.then(() => {
-      establishment.isRechecking = false
-      if (this.#components.pending.takeIfReady(establishment)) this.#finishPending(establishment)
-    })
-    establishment.isRechecking = rechecked !== undefined
-  }
-
-  /** Delays CONNACK until queued messages can follow it directly, so that a client that connects only briefly gets them. */
-  #readQueue(establishment: PendingEstablishment): void {
-    establishment.isReadingQueue = this.#services.reader.readFirst(establishment.session, () => {
-      establishment.isReadingQueue = false
-      this.onCommitted()
-    })
-  }
-
-  #finish({ request, session, previousWill, automatic }: PendingEstablishment): void {
-    const { connection, version, clientId } = request
-    const { windows, ownership, logger } = this.#services
-    const isClosed = connection.state === 'closed'
-    // The cluster leader may have declared this node failed in the meantime and published the will.
-    const isWillPublished = request.will !== undefined && this.#wills.stateOf(session) !== 'armed'
-    if (isClosed || isWillPublished || !ownership.mayAcknowledge()) {
-      automatic?.rollBack()
-      // The will of a lost connection applies only if it has not displaced a delayed one.
-      if (!isWillPublished && (!isClosed || previousWill !== undefined))
-        this.#wills.arm(session, previousWill)
-      if (!isClosed) refuseConnect(request, 'suspended')
-      this.#held.markOffline(session)
-      this.#storeWillAndExpiry(clientId)
-      if (session.expiryIntervalSeconds === 0) this.#held.endOwned(session, 'connection')
-      return
-    }
-    const sessionPresent = !session.isUnannounced
-    connection.send(this.#connacks.of(request, sessionPresent))
-    // CONNACK does not wait for this write. If a crash loses it, no SUBACK was sent either, so the client must subscribe anyway.
-    session.isUnannounced = false
-    if (!sessionPresent) session.saveRecord()
-    const { stream, username = connection.claimedUsername } = connection
-    this.#services.events?.record({
-      kind: 'connected',
-      clientId,
-      username,
-      remote: stream.remote,
-      sessionPresent,
-      protocolVersion: version,
-      keepAliveSeconds: request.keepAliveSeconds,
-      expirySeconds: request.expiryIntervalSeconds,
-    })
-    this.#services.presence?.connected(request)
-    automatic?.confirm()
-    sendPendingRetained(connection, session)
-    const { keepAliveMax } = this.#services.options
-    // Only an MQTT 3 client can exceed the maximum, because it cannot be told a shorter keep-alive.
-    if (request.keepAliveSeconds === 0 || (keepAliveMax > 0 && request.keepAliveSeconds > keepAliveMax))
-      stream.probeWhenIdle?.(keepAliveMax)
-    // `established` processes the packets that followed CONNECT, so it must come after the connect events.
-    connection.established(session, {
-      silenceMaxMs: request.keepAliveSeconds * 1500, // [MQTT-3.1.2-22]
-      inflightMax: windows.negotiate(request.receiveMaximum),
-      topicAliasMax: request.topicAliasMax,
-    })
-    logger.debug('client connected', () => ({
-      event: 'client.connected',
-      clientId,
-      remote: stream.remote,
-      sessionPresent,
-    }))
-    session.pump()
+    this.#attacher.attach(request, session, token)
   }
 }
 

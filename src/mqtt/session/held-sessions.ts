@@ -317,6 +317,15 @@ export class HeldSessions implements SessionHolder {
     this.release(session.clientId, session.token)
   }
 
+  /** Writes a claimed session's current will and expiry to the coordination store, where a claim may have stored different ones. */
+  storeWillAndExpiry(clientId: ClientId): void {
+    const session = this.get(clientId)
+    if (session?.isClaimed !== true) return
+    const { token, expiryIntervalSeconds } = session
+    this.#wills.store(session)
+    this.#services.ownership.setExpiry(clientId, token, expiryIntervalSeconds)
+  }
+
   /** Releases the ownership of an ended session. That deletes its stored will, and lets any node serve the client at once. */
   release(clientId: ClientId, token: FencingToken): void {
     this.#wills.whenSettled(clientId, () => this.#services.ownership.release(clientId, token))
