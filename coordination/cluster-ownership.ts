@@ -9,7 +9,7 @@ import type {
   SessionPorts,
 } from '../core/ports/session-ownership.ts'
 import type { WillRecord } from '../core/ports/storage/session-journal.ts'
-import type { ContestContext } from './claims/claim-contest.ts'
+import type { ContestContext } from './claims/contest-context.ts'
 import { OwnedSessions } from './claims/owned-sessions.ts'
 import { OwnershipCheck } from './claims/ownership-check.ts'
 import { SessionClaims } from './claims/session-claims.ts'

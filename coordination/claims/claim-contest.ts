@@ -6,68 +6,20 @@
  * meanwhile. Every swap compares the record's revision and the claimant's member key; a swap from another node that is dead also requires
  * that owner's member key to be absent.
  */
-import type { ClientId, FencingToken, Incarnation, NodeId } from '../../core/ids.ts'
+import type { FencingToken, Incarnation, NodeId } from '../../core/ids.ts'
 import type { CoordinationTransaction } from '../../core/ports/coordination-store.ts'
 import type { ClaimAnswer, ClaimRefusal, ClaimRequest } from '../../core/ports/session-ownership.ts'
 import { Backoff, pause } from '../../core/backoff.ts'
-import { isBoundToAnotherUser, RELEASED, type UserCheck, type UserVerdict } from '../../core/user-binding.ts'
-import type { BatchedOutcome, ClaimBatcher } from './claim-batcher.ts'
-import type { ClaimPolicy } from './claim-policy.ts'
+import { isBoundToAnotherUser, RELEASED, type UserCheck } from '../../core/user-binding.ts'
+import type { BatchedOutcome } from './claim-batcher.ts'
+import type { ContestContext } from './contest-context.ts'
+import { awaitsReplica, holderOf, judgeDead, mayStillExist } from './owner-status.ts'
 import { observationReads, toObservation, UNSEEN, type RecordObservation } from './record-observation.ts'
-import type { ClaimStats } from './claim-stats.ts'
 import { swapTransaction, type ClaimKind, type PreviousWill } from './claim-swap.ts'
-import type { PreviousWills } from '../wills/previous-will.ts'
 import type { IncarnationRef } from '../records/keys.ts'
-import { isAbandoned, type TransferClaimant } from '../transfer/session-transfer-claimant.ts'
+import { isAbandoned } from '../transfer/session-transfer-claimant.ts'
 import type { StoredOwnership } from '../records/session-record.ts'
-import { isLeftToJournal } from '../records/will-record.ts'
 import { newNonce } from '../store/store-calls.ts'
-import type { CoordinationContext } from '../coordination-context.ts'
-import { FAILOVER_GRACE_MS } from '../replication/replica-record-watcher.ts'
-
-export interface ContestContext extends Pick<CoordinationContext, 'clock' | 'random' | 'keys' | 'nodeId'> {
-  readonly batcher: ClaimBatcher
-  readonly policy: ClaimPolicy
-  readonly previousWills: PreviousWills
-  readonly stats: ClaimStats
-  isActive(): boolean
-  /** Returns a counter that changes when this node must start re-registering: its lease was lost or the store was replaced. */
-  generation(): number
-  /** The incarnation and epoch under which this node currently writes. */
-  self(): { readonly incarnation: Incarnation; readonly epoch: number }
-  isLive(nodeId: NodeId, incarnation: Incarnation): boolean
-  /** Returns the node's newest incarnation that is registered or still holds a peer lease from this node, if any. */
-  liveIncarnation(nodeId: NodeId): Incarnation | undefined
-  /** True once that unregistered incarnation is known not to be serving under peer leases. Checked asynchronously: retry after false. */
-  mayTakeFrom(nodeId: NodeId, incarnation: Incarnation): boolean
-  /** True while waiting for nodes that may own sessions whose records were lost when the store was replaced. */
-  isAwaitingOwners(): boolean
-  /**
-   * Status of an unregistered node. `retired`: claims do not wait for its state. `failing-over`: its failover to a replica
-   * is pending or in progress. Otherwise undefined.
-   */
-  failureStatusOf(nodeId: NodeId): 'retired' | 'failing-over' | undefined
-  /** True if the node is a member without a link to this one, and is either still joining or a promoted replica. */
-  isArriving(nodeId: NodeId): boolean
-  /** Waits while the node is a member without a link; returns undefined if it is not one. For `withinMs` see `OwnerWaits.of`. */
-  awaitLink(nodeId: NodeId, withinMs: number): Promise<void> | undefined
-  /** True if the session is stored here but not claimed. False for one that is migrating away, since its new owner may have changed it. */
-  isHeld(clientId: ClientId): boolean
-  /** True if this node has the session in any form: stored, staged or migrating away. */
-  hasState(clientId: ClientId): boolean
-  /** True if the coordination store is too full for new persistent sessions. */
-  isNearlyFull(): boolean
-  /** True if the session's complete state has arrived from its owner and is stored here, but not yet activated. */
-  isStaged(clientId: ClientId): boolean
-  /** True if the session is frozen under `token`. */
-  isLeaving(clientId: ClientId, token: FencingToken): boolean
-  /** See `SessionHolder.judgeUser`. */
-  judgeUser(clientId: ClientId, check: UserCheck): UserVerdict | undefined
-  /** True if the member checks the user of a request for one of its sessions. */
-  checksUsers(nodeId: NodeId): boolean
-  /** Asks a live owner to consent to the takeover. */
-  readonly ask: TransferClaimant['ask']
-}
 
 /** The session state that becomes usable on this node if a swap succeeds. */
 interface Gain {
@@ -183,7 +135,9 @@ export class ClaimContest {
     const { owner } = this.#observation
     if (offeredBy === undefined || owner === undefined) return false
     return (
-      owner.node !== offeredBy && owner.node !== this.#context.nodeId && this.#holderOf(owner) !== undefined
+      owner.node !== offeredBy &&
+      owner.node !== this.#context.nodeId &&
+      holderOf(this.#context, owner, this.#observation) !== undefined
     )
   }
 
@@ -206,7 +160,7 @@ export class ClaimContest {
     if (owner === undefined) return this.#takeUnowned()
     if (this.#belongsToAnotherUser(owner)) return this.#hasAwaitedRelease ? 'bound' : this.#awaitRelease()
     if (owner.node === this.#context.nodeId) return this.#takeOwn(owner)
-    const holder = this.#holderOf(owner)
+    const holder = holderOf(this.#context, owner, this.#observation)
     return holder === undefined ? this.#takeFromDead(owner) : this.#takeFromLiveOwner(holder, owner)
   }
 
@@ -220,31 +174,15 @@ export class ClaimContest {
     if (verdict !== undefined) return verdict === 'refuse'
     if (!isBoundToAnotherUser(check)) return false
     if (isOwn) return this.#context.hasState(clientId)
-    const holder = this.#holderOf(owner)
+    const holder = holderOf(this.#context, owner, this.#observation)
     if (holder !== undefined && this.#context.checksUsers(holder.nodeId)) return this.#isStillStaged()
-    if (owner.expiry === 0) return holder?.incarnation === owner.incarnation
-    if (holder !== undefined || !this.#observation.isOwnerKnown) return true
-    return this.#judgeDead(owner) !== 'nothing-held'
-  }
-
-  #judgeDead(owner: StoredOwnership): ReturnType<ClaimPolicy['judge']> {
-    const status = this.#context.failureStatusOf(owner.node)
-    if (status === 'retired') return 'nothing-held'
-    return this.#context.policy.judge(owner, this.#observation.deathRecord, status === 'failing-over')
+    return mayStillExist(this.#context, owner, this.#observation)
   }
 
   async #awaitRelease(): Promise<ClaimRefusal> {
     this.#hasAwaitedRelease = true
     await pause(this.#context.clock, RELEASE_WAIT_MS)
     return this.#rereadAndRefuse('contended', true)
-  }
-
-  /** Returns the live incarnation to ask, if any: the owner, or a later incarnation of its node, which may have the session on disk. */
-  #holderOf({ node, incarnation }: StoredOwnership): IncarnationRef | undefined {
-    const isLive = this.#observation.isOwnerRegistered || this.#context.isLive(node, incarnation)
-    if (isLive) return { nodeId: node, incarnation }
-    const later = this.#context.liveIncarnation(node)
-    return later !== undefined && later > incarnation ? { nodeId: node, incarnation: later } : undefined
   }
 
   #takeUnowned(): ClaimRefusal | Promise<ClaimAnswer | ClaimRefusal> {
@@ -317,17 +255,17 @@ export class ClaimContest {
 
   async #takeFromDead(owner: StoredOwnership): Promise<ClaimAnswer | ClaimRefusal> {
     const { isOwnerKnown, deathRecord } = this.#observation
-    if (this.#context.policy.hasJustLeft(owner) && this.#awaitsReplica(owner))
-      return this.#awaitFailover(owner)
+    const mustWait = (): boolean => awaitsReplica(this.#context, owner, this.#observation)
+    if (this.#context.policy.hasJustLeft(owner) && mustWait()) return this.#awaitFailover(owner)
     if (!this.#context.mayTakeFrom(owner.node, owner.incarnation)) {
       if (!isOwnerKnown) return this.#rereadAndRefuse('owner-unreachable')
-      if (deathRecord?.drained === true || !this.#awaitsReplica(owner)) return this.#onUnfenced()
+      if (deathRecord?.drained === true || !mustWait()) return this.#onUnfenced()
       return this.#awaitFailover(owner)
     }
     const isStateWanted = !this.#request.cleanStart && owner.expiry > 0
-    if (!isStateWanted) return this.#awaitsReplica(owner) ? this.#awaitFailover(owner) : this.#swap('dead')
+    if (!isStateWanted) return mustWait() ? this.#awaitFailover(owner) : this.#swap('dead')
     if (!isOwnerKnown) return this.#rereadAndRefuse('contended', true)
-    const verdict = this.#judgeDead(owner)
+    const verdict = judgeDead(this.#context, owner, this.#observation)
     if (verdict === 'refuse')
       return this.#context.failureStatusOf(owner.node) === 'failing-over'
         ? this.#awaitFailover(owner)
@@ -342,14 +280,6 @@ export class ClaimContest {
   #awaitFailover({ node }: StoredOwnership): ClaimRefusal {
     this.awaited = node
     return 'owner-lost'
-  }
-
-  /** True if even a Clean Start must wait for the failed node's replica, which may have the will. A stalled failover ends the wait. */
-  #awaitsReplica(owner: StoredOwnership): boolean {
-    const { will } = this.#observation
-    const isJournaled = owner.expiry > 0 || (will !== undefined && isLeftToJournal(will.value))
-    if (!isJournaled || this.#context.failureStatusOf(owner.node) !== 'failing-over') return false
-    return this.#context.policy.downForMs(owner, this.#observation.deathRecord) < FAILOVER_GRACE_MS
   }
 
   /** `holder` is the incarnation that consented, if it is another node's. */

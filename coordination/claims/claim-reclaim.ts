@@ -13,7 +13,7 @@ import { GrapevineError } from '../../core/errors.ts'
 import { toObservation } from './record-observation.ts'
 import { putOwnership } from '../records/session-record.ts'
 import { entryOf, isAtRevision, newNonce } from '../store/store-calls.ts'
-import type { ContestContext } from './claim-contest.ts'
+import type { ContestContext } from './contest-context.ts'
 import type { OwnedRecord } from './owned-sessions.ts'
 
 export interface ReclaimContext extends Pick<

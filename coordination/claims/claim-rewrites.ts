@@ -12,7 +12,7 @@ import type { CoordinationOperation, CoordinationTransaction } from '../../core/
 import { Backoff } from '../../core/backoff.ts'
 import { putOwnership, type StoredOwnership, ownershipOf } from '../records/session-record.ts'
 import { isAtRevision, readOnly } from '../store/store-calls.ts'
-import type { ContestContext } from './claim-contest.ts'
+import type { ContestContext } from './contest-context.ts'
 import type { OwnedRecord } from './owned-sessions.ts'
 
 export interface RewriteContext extends Pick<
