@@ -2,6 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import type { Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
+import { ECHO, withPath } from '../../mqtt/bridges/loop-marker.ts'
 import { brokerMessage } from '../../mqtt/own-publications.ts'
 import { withUserProperties } from '../../mqtt/wire/properties.ts'
 import { isMqttString } from '../../mqtt/wire/utf8.ts'
@@ -15,6 +16,8 @@ export const RECORD_VARIABLES = {
   kafkaTopic: 'string',
   headers: 'map<string, string>',
 }
+/** A sink sets this header to the record's Kafka topic if the message came from a Kafka source by way of a bridge. */
+export const RETURNED_HEADER = 'mqtt.returned-to'
 const EMPTY = Buffer.alloc(0)
 
 export interface SourceRecord {
@@ -61,7 +64,9 @@ export function recordMapper(
     const scope = new RecordScope(record, !allowControlCharacters)
     const topic = topicOf(scope)
     checkTopic(topic, topicLevelsMax)
-    const properties = withUserProperties(undefined, scope.textHeaders)
+    const given = withUserProperties(undefined, scope.textHeaders)
+    const isEcho = scope.textHeaders.some(([name, text]) => name === RETURNED_HEADER && text === record.topic)
+    const properties = isEcho ? withPath(given, topic, [ECHO]) : given
     return { ...brokerMessage(topic, '', qos as QoS, retain), payload: record.value ?? EMPTY, properties }
   }
 }

@@ -6,10 +6,12 @@ import type {
   DriverContext,
   SendVerdict,
 } from '../../../core/ports/connectors.ts'
+import { FROM_KAFKA, hasVisited } from '../../mqtt/bridges/loop-marker.ts'
 import { propertiesOf } from '../../mqtt/wire/message-properties.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'
 import { SocketProgress } from '../../system/socket-progress.ts'
 import type { MappedMessage } from '../mapping/mapping.ts'
+import { RETURNED_HEADER } from '../mapping/source-mapping.ts'
 import { KafkaCluster } from './kafka-cluster.ts'
 import { connectionOptions } from './kafka-connection.ts'
 import { describeError } from './kafka-errors.ts'
@@ -94,7 +96,7 @@ async function sendByTopic(
   return records.map(({ topic }) => verdicts.get(topic)?.next().value as SendVerdict)
 }
 
-function recordOf(message: MappedMessage, topic: string): KafkaRecord {
+export function recordOf(message: MappedMessage, topic: string): KafkaRecord {
   // Buffer keys are compared by identity, so the map can hold a repeated user property.
   const headers = new Map<Buffer, Buffer>()
   headers.set(header.id, Buffer.from(message.id))
@@ -111,6 +113,7 @@ function recordOf(message: MappedMessage, topic: string): KafkaRecord {
     add('mqtt.content-type', properties.contentType)
     add('mqtt.response-topic', properties.responseTopic)
     add('mqtt.correlation-data', properties.correlationData, 'base64')
+    add(RETURNED_HEADER, hasVisited(FROM_KAFKA, message) ? topic : undefined)
     // Rename user properties that start with `mqtt.`, so that a publisher cannot forge the headers above.
     for (const [name, value] of properties.userProperties ?? [])
       add(name.startsWith(OWN_PREFIX) ? `mqtt.user.${name}` : name, value)

@@ -6,7 +6,9 @@
  * request's properties into their reply, which must still cross.
  *
  * Sinks skip marked messages, so `removeForgedMarkers` lets only a link set the marker `link`. The bridge of another cluster connects as an
- * ordinary client, so any publisher may set the marker `bridge` and the path, which only bridges honour.
+ * ordinary client, so any publisher may set the marker `bridge` and the path, which only bridges honour. The marker `kafka` does
+ * not survive a bridge either, so the path records it. A Kafka sink still writes such a message, but a source that reads it back from the
+ * same Kafka topic publishes it as an echo.
  *
  * Other bridges rely on a second property, the path, such as `grapevine-via: 1a2b3c4d @PLACE ID @PLACE ID`: the same hash, and the id of
  * each bridge that the message has crossed, oldest first. The places before an id say where the message was at that bridge; each is a hash
@@ -31,8 +33,10 @@ const PATH_NAME = 'grapevine-via'
 const PATH_LENGTH_MAX = 32
 /** A bridge adds its id and at most three other entries. */
 const PATH_ENTRIES_MAX = 4 * PATH_LENGTH_MAX
-/** A path entry for a message that a remote broker has sent back to the bridge that sent it. No bridge relays it. */
+/** A path entry for a message that a remote broker has sent back to the bridge that sent it, or that has returned through Kafka. No bridge relays it. */
 export const ECHO = 'echo'
+/** A path entry for a message that a Kafka source has published. */
+export const FROM_KAFKA = 'kafka'
 const HASH_DIGITS = 8
 const HEX = '0123456789abcdef'
 const TEMPLATES = {
@@ -124,8 +128,19 @@ export function lastBridgeOf(message: Message): string | undefined {
 /** Like `markCrossed` for a bridge. It also carries the message's path over to `topic`, and appends `entries`, which end with its id. */
 export function markBridged(message: Message, topic: string, ...entries: string[]): Uint8Array {
   const marked = markCrossed('bridge', message, topic)
-  const path = [...pathOf(message).slice(-PATH_ENTRIES_MAX), ...entries]
-  return Buffer.concat([withoutUserProperty(PATH_NAME, marked), encodePath(topic, path)])
+  const path = pathOf(message).slice(-PATH_ENTRIES_MAX)
+  if (hasCrossed('kafka', message) && !path.includes(FROM_KAFKA)) path.push(FROM_KAFKA)
+  return withPath(marked, topic, [...path, ...entries])
+}
+
+/** Returns the properties with this path in place of any other. */
+export function withPath(
+  properties: Uint8Array | undefined,
+  topic: string,
+  entries: readonly string[],
+): Uint8Array {
+  const path = encodePath(topic, entries)
+  return properties === undefined ? path : Buffer.concat([withoutUserProperty(PATH_NAME, properties), path])
 }
 
 export function encodePath(topic: string, entries: readonly string[]): Uint8Array {

@@ -87,6 +87,28 @@ describe('Kafka source', function () {
     assert.equal(await server.countRecords('loop'), 2)
   })
 
+  it('does not loop with a sink on the same Kafka topic behind a bridge', async () => {
+    await server.createTopic('ring')
+    const received = await collect('near/#')
+    await node.apply('ring-bridge', {
+      type: 'mqtt',
+      urls: [`mqtt://127.0.0.1:${node.mqttPort}`],
+      topics: [{ filter: 'near/#', remotePrefix: 'far/' }],
+    })
+    await node.apply('ring-out', {
+      type: 'kafka',
+      brokers: [server.addresses.plain],
+      topic: 'ring',
+      filters: ['far/#'],
+    })
+    await node.apply('ring-in', { ...source('ring'), mqttTopic: 'near/a', start: 'earliest' })
+    for (const payload of ['1', '2']) {
+      await produce('ring', [{ topic: 'key', payload }])
+      await until(() => received.filter(message => String(message.payload) === payload).length >= 2)
+    }
+    assert.equal(await server.countRecords('ring'), 4)
+  })
+
   it('loses no record and keeps the order when its owner is killed, even before the first record', async () => {
     await server.createTopic('orders', 4)
     await produce('orders', [{ topic: 'orders/0', payload: 'before the start' }])
