@@ -5,13 +5,14 @@
  *   { "pub": ["t/${username}"], "sub": ["eq t/#"], "all": ["t/#"] }
  *
  * The first matching rule decides. Read access is checked on delivery. The ACL can refuse a SUBSCRIBE only if the filter overlaps a
- * wildcard `eq` rule or names a queue, or if `auth.refuseUnreadable` is set. An unresolved placeholder or an unsupported condition
- * widens a deny rule and disables an allow rule.
+ * wildcard `eq` rule or a denial of `$share/…`, if it names a queue, or if `auth.refuseUnreadable` is set. An unresolved placeholder or
+ * an unsupported condition widens a deny rule and disables an allow rule.
  */
 import { isObject, tryParseJson } from '../../core/json-value.ts'
 import type { AccessClient, PerClientAcl } from '../../core/ports/access-policy.ts'
 import type { QoS } from '../../core/qos.ts'
 import { hasWildcard, topicFilterFault } from '../../core/topic.ts'
+import { MOSQUITTO_PLACEHOLDER } from './acl-warnings.ts'
 import { CLIENT_ID, compileFailingClosed, publishActions, USERNAME, widened } from './matcher/acl-rule.ts'
 import { coversFilter, RuleMatcher } from './matcher/rule-matcher.ts'
 import { type FilterVerdict, type RuleSource, READ, SUBSCRIBE } from './rule-source.ts'
@@ -70,7 +71,8 @@ export class RuleList implements RuleSource {
     return this.rules.mayReadSome(filter, client)
   }
 
-  judgeFilter(filter: string, client: AccessClient): FilterVerdict {
+  judgeFilter(filter: string, client: AccessClient, group?: string): FilterVerdict {
+    if (group !== undefined && this.#deniesShared(`$share/${group}/${filter}`, client)) return 'refused'
     const exact = this.#exactFilters
     if (exact === undefined) return 'accepted'
     const overlapsDenied = exact.hasOverlapping(SUBSCRIBE, false, filter, client)
@@ -81,6 +83,13 @@ export class RuleList implements RuleSource {
     // No applicable rule covers the whole filter. A wildcard filter that overlaps a denied `eq` filter could bypass the denial.
     if (hasWildcard(filter) && overlapsDenied) return 'refused'
     return overlapsAllowed ? 'if-readable' : 'accepted'
+  }
+
+  /** True if a denial that begins with `$share/` overlaps the subscription, and no earlier rule with that prefix allows all of it. */
+  #deniesShared(subscription: string, client: AccessClient): boolean {
+    const covering = this.rules.first(SUBSCRIBE, subscription, client, coversFilter)
+    const last = covering?.position ?? Infinity
+    return this.rules.hasOverlapping(SUBSCRIBE, false, subscription, client, rule => rule.position <= last)
   }
 }
 
@@ -178,7 +187,7 @@ function parseRule(entry: unknown, values: ReadonlyMap<string, string>): StoredR
   // An empty list may mean "not set", and must not disable a deny rule.
   const qos = !isAllowed && listed?.length === 0 ? undefined : listed
   if (isAllowed && UNSUPPORTED_CONDITIONS.some(name => !isAbsent(fields[name]))) return []
-  return topics.flatMap((topic): StoredRule[] => {
+  return (isAllowed ? topics : topics.flatMap(deniedTopics)).flatMap((topic): StoredRule[] => {
     const isLiteral = topic.startsWith('eq ')
     const filter = isLiteral ? topic.slice(3) : resolvePlaceholders(topic, values, isAllowed)
     if (filter === undefined) return []
@@ -189,6 +198,17 @@ function parseRule(entry: unknown, values: ReadonlyMap<string, string>): StoredR
     if (filterFault !== undefined) throw fault(`has a topic that ${filterFault}`)
     return [[isAllowed, action, filter, isLiteral && hasWildcard(filter), qos ?? null, retain ?? null]]
   })
+}
+
+/**
+ * Returns a denial's topic, and also its intended form if it has a placeholder that would be literal text: `%u`, `%c`, or any within `eq`.
+ * Refusing such a token or row instead would lock its client out.
+ */
+function deniedTopics(topic: string): string[] {
+  const intended = topic
+    .replace(/^eq /, '')
+    .replace(new RegExp(MOSQUITTO_PLACEHOLDER, 'g'), mark => (mark === '%u' ? '${username}' : '${clientid}'))
+  return intended !== topic && intended.includes('${') ? [topic, intended] : [topic]
 }
 
 /** Accepts `1`, `"1"`, `"0,1"` and lists of levels; an invalid level becomes -1. */

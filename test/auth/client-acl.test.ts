@@ -1,9 +1,16 @@
 import assert from 'node:assert/strict'
 import { ClientAcl } from '../../src/auth/client-acl.ts'
-import { ClientRules } from '../../src/auth/client-rules.ts'
+import { CachedRights, ClientRules } from '../../src/auth/client-rules.ts'
+import { sharedAclOf, sourcesOf } from '../../src/auth/directory/shared-acl.ts'
 import { publishAction, RECEIVE } from '../../src/auth/rule-source.ts'
 
 const client = { clientId: 'c1', username: 'u1' }
+
+const SOURCES = {
+  'a token': (acl: object[]) => new CachedRights([ClientAcl.parse(acl, client)], client),
+  'a row or stored record beside a role': (acl: object[]) =>
+    new CachedRights(sourcesOf([sharedAclOf(acl), sharedAclOf([])]), client),
+}
 
 function write(acl: ClientAcl, topic: string, qos: 0 | 1 | 2 = 0, isRetained = false): boolean | undefined {
   return acl.judge(client, publishAction(qos, isRetained), topic)
@@ -160,6 +167,39 @@ describe('ClientAcl', () => {
       assert.deepEqual(accepted([deny('eq #'), everything], ['#', 'c/#']), ['c/#'])
     })
   })
+
+  for (const [source, rightsOf] of Object.entries(SOURCES))
+    describe(`with a denial that a file could not have, in ${source}`, () => {
+      it('refuses the shared subscriptions that it names, and no others', () => {
+        const rights = rightsOf([deny('$share/billing/invoices/#'), everything])
+        assert.equal(rights.maySubscribe('invoices/1', 'billing'), false)
+        assert.equal(rights.maySubscribe('#', 'billing'), false)
+        assert.equal(rights.maySubscribe('orders/#', 'billing'), true)
+        assert.equal(rights.maySubscribe('invoices/#', 'audit'), true)
+        assert.equal(rights.maySubscribe('invoices/#') && rights.mayRead('invoices/1'), true)
+      })
+
+      it('exempts a group that an earlier rule allows', () => {
+        const rights = rightsOf([{ ...everything, topic: '$share/own/#' }, deny('$share/#'), everything])
+        assert.equal(rights.maySubscribe('a/#', 'own'), true)
+        assert.equal(rights.maySubscribe('a/#', 'other'), false)
+      })
+
+      it('does not take a denial of # for one of all shared subscriptions', () => {
+        assert.equal(rightsOf([{ ...everything, topic: 'a/#' }, deny('#')]).maySubscribe('a/#', 'g'), true)
+      })
+
+      it('replaces %u, %c and the placeholders within eq', () => {
+        const denials = ['a/%u', 'b/%c/#', 'eq c/${username}', 'caf%c3%a9'].map(topic => deny(topic))
+        const rights = rightsOf([...denials, everything])
+        const allowed = ['a/u2', 'b/c2/x', 'c/u2', 'cafc13%a9']
+        const topics = ['a/u1', 'a/%u', 'b/c1/x', 'c/u1', 'c/${username}', ...allowed]
+        assert.deepEqual(
+          topics.filter(topic => rights.mayRead(topic) || rights.mayWrite(topic, 0, false)),
+          allowed,
+        )
+      })
+    })
 
   it('identifies filters that match no readable topic', () => {
     const acl = ClientAcl.parse(

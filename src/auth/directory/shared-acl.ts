@@ -56,8 +56,8 @@ class CombinedAcls implements RuleSource {
     return this.#acls.all.some(acl => acl.mayReadSome(client, filter))
   }
 
-  judgeFilter(filter: string, client: AccessClient): FilterVerdict {
-    const verdicts = this.#acls.all.map(acl => acl.judgeFilter(filter, client))
+  judgeFilter(filter: string, client: AccessClient, group?: string): FilterVerdict {
+    const verdicts = this.#acls.all.map(acl => acl.judgeFilter(filter, client, group))
     return verdicts.includes('refused')
       ? 'refused'
       : (verdicts.find(verdict => verdict !== 'accepted') ?? 'accepted')
