@@ -17,6 +17,7 @@ import { forEachAuthLine, lineError, type AuthFile } from './auth-file.ts'
 import { BOTH_PLACEHOLDERS, CLIENT_ID, compileRule, USERNAME } from './matcher/acl-rule.ts'
 import { overlap } from './matcher/filter-relations.ts'
 import { RuleMatcher } from './matcher/rule-matcher.ts'
+import { checkPatternDenials } from './overridden-patterns.ts'
 import { DELAY, PUBLISH, READ, type RuleSource } from './rule-source.ts'
 
 const ACTIONS = { read: READ, write: PUBLISH, readwrite: READ | PUBLISH, deny: READ | PUBLISH }
@@ -32,6 +33,8 @@ export interface AclLine extends Pattern {
   /** The name in the preceding `user` line, if any. */
   readonly user: string | undefined
 }
+
+type NumberedLine = AclLine & { readonly number: number }
 
 export class AclFile implements RuleSource {
   /** The tenants whose topics the rules name. */
@@ -105,14 +108,14 @@ export async function loadAclFile(
   warnings = new AclWarnings({}),
 ): Promise<AclFile> {
   const acl = new AclFile()
-  const anonymous: (readonly [AclLine, number])[] = []
+  const lines: NumberedLine[] = []
   await forEachAclRule(aclFileAt(path, digest), (line, number) => {
     acl.add(line)
     check(line, number, warnings)
-    if (warnings.context.hasAnonymous === false && !line.isPattern && line.user === undefined)
-      anonymous.push([line, number])
+    lines.push({ ...line, number })
   })
-  checkAnonymousDenials(anonymous, warnings)
+  if (warnings.context.hasAnonymous === false) checkAnonymousDenials(lines, warnings)
+  if (warnings.context.isOnlyAcl === true) checkPatternDenials(lines, warnings)
   return acl
 }
 
@@ -163,13 +166,12 @@ function check({ filter, permission, isPattern, user }: AclLine, line: number, w
  * Checks the `topic` lines before the first `user` line, on a node without anonymous clients. A denial that narrows a grant among
  * them is meant for anonymous clients, and must not keep an operator from turning those off.
  */
-function checkAnonymousDenials(lines: readonly (readonly [AclLine, number])[], warnings: AclWarnings): void {
-  const grants = lines.flatMap(([{ permission, filter }]) =>
-    permission === 'deny' ? [] : [filter.split('/')],
-  )
+function checkAnonymousDenials(all: readonly NumberedLine[], warnings: AclWarnings): void {
+  const lines = all.filter(({ isPattern, user }) => !isPattern && user === undefined)
+  const grants = lines.flatMap(({ permission, filter }) => (permission === 'deny' ? [] : [filter.split('/')]))
   const problem =
     'a topic line before any user line applies only to clients without a user name; use a pattern line'
-  for (const [{ permission, filter }, number] of lines) {
+  for (const { permission, filter, number } of lines) {
     if (permission !== 'deny') continue
     const denied = filter.split('/')
     if (grants.some(granted => overlap(granted, denied))) warnings.add(number, problem)

@@ -21,6 +21,8 @@ export interface AclContext {
   /** A token or the authentication service can supply a per-client ACL. */
   readonly hasClientAcls?: boolean
   readonly hasRoles?: boolean
+  /** No role, per-client ACL or hook can grant access beside the file. */
+  readonly isOnlyAcl?: boolean
   readonly hasTenants?: boolean
   readonly hasAuthorizationService?: boolean
 }

@@ -141,6 +141,28 @@ describe("the check of Mosquitto's ACL file", () => {
   itWarns('mosquitto', 'pattern a/${clientid}', OPEN, /^1: .* is literal text/)
   itWarns('mosquitto', 'topic deny $share/g/#', OPEN, /^refused 1: .* without \$share/)
   itWarns('mosquitto', 'topic write $SYS/a', OPEN, /^1: no client can publish/)
+
+  describe("for a pattern deny under a user's own grant", () => {
+    const refusal = /^refused 1: .* the grant in line 3 takes precedence .* add a topic deny line/
+    for (const text of [
+      'pattern deny d/secret\nuser u\ntopic d/#',
+      'pattern deny d/%u/config\nuser u\ntopic d/u/#',
+      'pattern deny d/%c/config\nuser u\ntopic d/lamp/#\npattern other/%c/#',
+      'pattern deny +/secret/#\nuser u\ntopic read d/#\ntopic deny d/secret/1',
+    ])
+      itWarns('mosquitto', text, PASSWORDS, refusal)
+    for (const text of [
+      'pattern deny +/secret\nuser u\ntopic d/#\ntopic deny d/secret',
+      'pattern deny d/%u/config\nuser u\ntopic d/other/#',
+      'pattern deny d/%c/config\npattern d/%c/#\nuser admin\ntopic #',
+      'pattern deny #\nuser u\ntopic d/#',
+      'pattern deny $SYS/#\nuser u\ntopic #\ntopic read $SYS/#',
+      'pattern deny d/secret\ntopic d/#',
+    ])
+      itWarns('mosquitto', text, PASSWORDS)
+    for (const sources of [TOKENS, { directory: true }])
+      itWarns('mosquitto', 'pattern deny d/secret\nuser u\ntopic d/#', sources)
+  })
 })
 
 describe('the check of settings that come from EMQX', () => {

@@ -17,6 +17,18 @@ export function covers(wide: readonly string[], narrow: readonly string[]): bool
   }
 }
 
+/** Returns the filter for the topics that match both of two overlapping filters. */
+export function intersection(a: readonly string[], b: readonly string[]): string[] {
+  const levels: string[] = []
+  for (const [i, level] of a.entries()) {
+    const other = b[i]
+    if (level === '#') return [...levels, ...b.slice(i)]
+    if (other === '#') return [...levels, ...a.slice(i)]
+    levels.push(level === '+' ? (other ?? level) : level)
+  }
+  return levels
+}
+
 /** True if `wildcard` is `#` or `+` and `level` begins with $. As first levels, these never match [MQTT-4.7.2-1]. */
 function isHidden(wildcard: string | undefined, level: string | undefined): boolean {
   return (wildcard === '#' || wildcard === '+') && level?.startsWith('$') === true

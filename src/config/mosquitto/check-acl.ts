@@ -5,7 +5,10 @@ import { readText } from './read-text.ts'
 import type { Report } from './report.ts'
 
 /** Returns why a node would refuse the file. It is passed in, because src/config does not import src/auth. */
-export type AclFileFault = (path: string, context: { hasAnonymous: boolean }) => Promise<string | undefined>
+export type AclFileFault = (
+  path: string,
+  context: { hasAnonymous: boolean; isOnlyAcl: boolean },
+) => Promise<string | undefined>
 
 export async function checkAcl(
   acl: Directive,
@@ -17,7 +20,7 @@ export async function checkAcl(
   const rules = await readText(String(acl.value))
   if (rules !== undefined) {
     const hasAnonymous = endpoints.some(({ anonymous }) => anonymous)
-    const fault = await aclFileFault(String(acl.value), { hasAnonymous })
+    const fault = await aclFileFault(String(acl.value), { hasAnonymous, isOnlyAcl: true })
     if (fault !== undefined) report.fault(acl, fault)
     checkPatterns(acl, rules, isVersion21, report)
   }

@@ -85,7 +85,7 @@ export async function loadAccess(
       credentials: credentialsOf(own.order ?? order, tls),
     })
   }
-  const context = aclContextOf(config, { anonymous, credentials }, entries, sources.jwt !== undefined)
+  const context = aclContextOf(config, { anonymous, credentials }, entries, sources.jwt !== undefined, hooks)
   for (const warning of templateWarnings(auth, context))
     logger.warn(warning, { event: 'auth.template-ineffective' })
   const acl = await loadAcl(auth, logger, digest, context)
@@ -120,18 +120,21 @@ function aclContextOf(
   main: ListenerAuth,
   entries: ReadonlyMap<string, ListenerAuth>,
   hasTokens: boolean,
+  { authenticate, authorize }: AccessHooks,
 ): Required<AclContext> {
   const { jwt, http, directory, tenants } = config.auth
   const hasMainPort = hasClientListener({ ...config, mqtt: { ...config.mqtt, listeners: [] } })
   const open = [...(hasMainPort ? [main] : []), ...entries.values()].filter(({ anonymous }) => anonymous)
   const namesClaim =
     jwt.usernameClaim !== undefined || jwt.claims.some(claim => /=(?:%u|\$\{username\})$/.test(claim))
+  const hasClientAcls = hasTokens || http.url !== undefined
   return {
     hasAnonymous: open.length > 0,
     hasUnverifiedNames: open.some(({ credentials }) => credentials === undefined),
     hasImplicitTokenNames: hasTokens && !namesClaim,
-    hasClientAcls: hasTokens || http.url !== undefined,
+    hasClientAcls,
     hasRoles: directory,
+    isOnlyAcl: !hasClientAcls && !directory && (authenticate ?? authorize) === undefined,
     hasTenants: tenants,
     hasAuthorizationService: http.authorize.url !== undefined,
   }

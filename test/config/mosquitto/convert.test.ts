@@ -313,6 +313,7 @@ describe('config from-mosquitto', () => {
     it('fails on an ACL with which the node would not start', async () => {
       for (const [rules, expected] of [
         ['pattern #|pattern deny $share/g/a', /line 2 of the ACL: the denial cannot work/],
+        ['pattern deny a/b|topic a/#', /line 1 of the ACL: the denial cannot work/],
         ['topic raed a', /line 1: "raed"/],
       ] as const)
         await refuses(`${OPEN}|acl_file ${await write('c', rules)}`, 3, expected)
