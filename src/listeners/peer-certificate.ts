@@ -55,8 +55,10 @@ export class CertificateScreen {
     const { leaf, issuers, code, reason } = sent
     let fault = code === undefined ? undefined : faultOf(code, reason)
     let chain: readonly CertificateId[] = []
+    const nowMs = this.components.clock.wallNow()
+    // For a resumed session, OpenSSL repeats the verdict of the first handshake.
+    if (sent.isChainLost && nowMs > leaf.validToDate.getTime()) fault ??= faultOf('CERT_HAS_EXPIRED')
     try {
-      const nowMs = this.components.clock.wallNow()
       const checked = fault === undefined ? this.revocations?.check(leaf, issuers, nowMs) : undefined
       chain = checked?.ids ?? []
       if (checked?.code !== undefined) fault = faultOf(checked.code)

@@ -150,6 +150,20 @@ describeBothEngines('Client certificates', engine => {
     )
   })
 
+  // The native engine verifies a resumed session again, by the machine's clock.
+  if (engine === 'node')
+    it('are invalid after their expiry, even if the client resumes its TLS session', async () => {
+      await start({ clientCrlFile: undefined })
+      const { ticket } = await visit(lamp)
+      assert.equal((await visit(lamp, ticket)).isResumed, true)
+      components.clock.shiftMs = new X509Certificate(lamp.cert).validToDate.getTime() + 1000 - Date.now()
+      assert.equal((await visit(lamp, ticket)).isResumed, true)
+      assert.deepEqual(
+        shown.map(certificate => certificate?.fault?.includes('has expired')),
+        [undefined, undefined, true],
+      )
+    })
+
   it('cannot be configured with an invalid CA file or CRL file', async () => {
     listener = { close: () => Promise.resolve() } as Listener
     await assert.rejects(
