@@ -130,6 +130,7 @@ export interface RuleRefusal {
 export interface RuleControl {
   /** The list that this node applies. */
   readonly list: RuleList
+  readonly limits: MessageLimits
   readonly compiled: Pick<CompiledRules, 'counters' | 'warnings' | 'test'>
   /** `hook` is true if the `onPublish` hook gets the message first. */
   explain(topic: string): RuleExplanation & { readonly hook: boolean }

@@ -17,7 +17,7 @@ import type { NodeConfig } from './schema.ts'
 import { workerCount } from './worker-count.ts'
 import { postgresUrlFault } from '../postgres/postgres-url.ts'
 import { parseUserQuery } from '../postgres/user-query.ts'
-import { writesRefusedText } from '../rules/pipeline/rule-schema.ts'
+import { refusedTextFault } from '../rules/pipeline/rule-schema.ts'
 import { MANAGED_ETCD_DIR } from '../../core/managed-etcd-dir.ts'
 
 const WORKERS_NODE_ID_LENGTH_MAX = 60
@@ -113,10 +113,10 @@ function checkAutoSubscribe({ mqtt, sessions }: NodeConfig, report: ReportFault)
 }
 
 function checkRules({ rules, mqtt }: NodeConfig, report: ReportFault): void {
-  const message =
-    'its topic or stamp has a control character, such as a final line break; remove it, or set mqtt.allowControlCharacters'
-  for (const [index, rule] of rules.entries())
-    if (writesRefusedText(rule, mqtt)) report(`rules.${index}`, message)
+  for (const [index, rule] of rules.entries()) {
+    const fault = refusedTextFault(rule, mqtt)
+    if (fault !== undefined) report(`rules.${index}`, fault)
+  }
 }
 
 function checkQueues({ queues: { declared } }: NodeConfig, report: ReportFault): void {

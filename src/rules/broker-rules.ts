@@ -10,6 +10,7 @@ import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type {
   CompiledRules,
   CompileRules,
+  MessageLimits,
   RuleControl,
   RuleDefinition,
   RuleList,
@@ -40,15 +41,15 @@ export class BrokerRules implements RuleControl, Feature {
   /** The configured rules apply until a list is stored, so that the first messages do not pass unchecked. */
   list: RuleList
   compiled: CompiledRules
+  readonly limits: MessageLimits
   readonly #ports: RulePorts
-  readonly #options: RuleOptions
   readonly #follower: SettingFollower<RuleList>
   /** False while the cluster has never stored rules. */
   #isStored = false
 
   constructor(ports: RulePorts, options: RuleOptions) {
     this.#ports = ports
-    this.#options = options
+    this.limits = options.mqtt
     this.#follower = new SettingFollower(ruleSetting, ports, { onRecord: (_name, list) => this.#adopt(list) })
     this.list = { revision: 0, rules: options.rules ?? [] }
     this.compiled = this.#install(undefined)
@@ -144,7 +145,7 @@ export class BrokerRules implements RuleControl, Feature {
 
   compile(rules: readonly RuleDefinition[], previous?: CompiledRules): CompiledRules {
     const { clock, logger, compileRules } = this.#ports
-    return compileRules(rules, { clock, logger, limits: this.#options.mqtt }, previous)
+    return compileRules(rules, { clock, logger, limits: this.limits }, previous)
   }
 
   #install(previous: CompiledRules | undefined): CompiledRules {

@@ -6,7 +6,6 @@ import type { IPublishPacket } from 'mqtt'
 import { parse } from 'yaml'
 import type { DryRun } from '../../core/ports/rules.ts'
 import type { RulesView } from '../../src/schemas/admin/rules.ts'
-import { renderRevision } from '../../cli/views/rules-view.ts'
 import { runCli } from '../cli/run-cli.ts'
 import { RealMesh, strictBarrier } from '../support/real-mesh.ts'
 import { codeBlock } from '../pipeline/code-block.ts'
@@ -52,12 +51,18 @@ describe('rules in a cluster', function () {
   afterEach(() => mesh.endClients())
   after(() => mesh.close())
 
-  it('are refused for a misspelt keyword in a schema, and applied with a warning for an unknown format', async () => {
+  it('are refused for a misspelt keyword or format in a schema', async () => {
     const put = (schema: object) =>
       request(0, 'PUT', 'rules', { rules: [{ name: 'valid', filters: ['t'], schema }] })
-    assert.match(JSON.stringify(await put({ requierd: ['a'] })), /"error".*requierd at # would check nothing/)
-    const view = (await put({ format: 'datetime' })) as RulesView
-    assert.match(renderRevision(view), /^warning: rule valid: the format datetime at # is not checked/m)
+    assert.match(JSON.stringify(await put({ requierd: ['a'] })), /"error".*requierd at # checks nothing/)
+    assert.match(JSON.stringify(await put({ format: 'datetime' })), /"error".*datetime at # is not checked/)
+  })
+
+  it('are refused for a control character in the fixed text of a topic or stamp', async () => {
+    for (const action of [{ rewrite: 'a\n' }, { republish: { topic: 'a\t' } }, { stamp: { site: 'b\n' } }]) {
+      const response = await request(0, 'PUT', 'rules', { rules: [{ name: 'r', filters: ['t'], ...action }] })
+      assert.match(JSON.stringify(response), /"error".*rules.0: its topic or stamp has a control character/)
+    }
   })
 
   it('act on every node and at every QoS as a dry run predicts, and replace forged stamps', async () => {

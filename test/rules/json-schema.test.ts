@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import { rulesSchema, storedRulesSchema } from '../../src/rules/pipeline/rule-schema.ts'
+import { replacementSchema, rulesSchema, storedRulesSchema } from '../../src/rules/pipeline/rule-schema.ts'
 import { compileRules } from '../../src/rules/pipeline/rule-set.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 
@@ -14,6 +14,8 @@ const context = {
 }
 const compile = (schema: object) =>
   compileRules(storedRulesSchema.parse([{ name: 'r', filters: ['t'], schema }]), context)
+const warningsWithoutRemedy = (schema: object) =>
+  compile(schema).warnings.map(text => text.replace(/;.*/, ''))
 
 /** Returns a function that gives the violation of a payload. */
 function validatorOf(schema: object): (payload: string) => string | undefined {
@@ -92,7 +94,7 @@ describe('JSON Schemas', function () {
       assertVerdicts({ format }, [JSON.stringify(valid), '1'], [JSON.stringify(invalid)])
   })
 
-  it('are refused for an unknown keyword, with its place and the remedy', () => {
+  it('are refused for a part that would not be enforced, with its place and the remedy', () => {
     const issuesOf = (schema: object) =>
       rulesSchema
         .safeParse([{ name: 'r', filters: ['t'], schema }])
@@ -107,6 +109,12 @@ describe('JSON Schemas', function () {
         { $schema: DRAFT_7, unevaluatedProperties: false },
         /^0.schema: unevaluatedProperties .* change \$schema/,
       ],
+      [{ items: { format: 'datetime' } }, /^0.schema: the format datetime at #\/items .* spelling/],
+      [
+        { $schema: DRAFT_7, $ref: '#/definitions/a', required: ['b'], definitions: { a: {} } },
+        /^0.schema: required at # .* move \$ref into allOf/,
+      ],
+      [{ const: 2 ** 60 }, /^0.schema: an integer above 2\^53 at # .* as a string/],
       [{ $schema: 'urn:own' }, /^0.schema: .* is not supported[^\n]*$/],
     ] as const)
       assert.match(issuesOf(schema)?.join('\n') ?? '', expected)
@@ -114,6 +122,18 @@ describe('JSON Schemas', function () {
       issuesOf({ title: 't', 'x-unit': 'K', properties: { requierd: { const: { other: 1 } } } }),
       undefined,
     )
+  })
+
+  it('may have the formats that name a storage type', () => {
+    for (const format of ['int32', 'uint8', 'double', 'byte'])
+      assert.deepEqual(compile({ format }).warnings, [])
+  })
+
+  it('that are stored do not block a change of other rules', () => {
+    const stored = { name: 'old', filters: ['t'], schema: { format: 'datetime' } }
+    const schema = replacementSchema([stored], context.limits)
+    assert.equal(schema.safeParse([stored, { name: 'new', filters: ['t'], drop: true }]).error, undefined)
+    assert.match(schema.safeParse([{ ...stored, filters: ['u'] }]).error?.message ?? '', /is not checked/)
   })
 
   it('that are stored still load, with a warning of everything that is not enforced', () => {
@@ -124,16 +144,16 @@ describe('JSON Schemas', function () {
       properties: { a: { requierd: ['b'], format: 'datetime', const: 2 ** 60 } },
     }
     assertVerdicts(schema, ['{}'], ['1'])
-    assert.deepEqual(compile(schema).warnings, [
-      'rule r: $async at # is ignored: unknown keyword; check its spelling',
-      'rule r: requierd at #/properties/a is ignored: unknown keyword; check its spelling',
+    assert.deepEqual(warningsWithoutRemedy(schema), [
+      'rule r: $async at # checks nothing: unknown keyword',
+      'rule r: requierd at #/properties/a checks nothing: unknown keyword',
       'rule r: an integer above 2^53 at #/properties/a is rounded, so its neighbours match too',
       'rule r: the format datetime at #/properties/a is not checked',
     ])
   })
 
   it('warn that a property named __proto__ is not checked', () => {
-    assert.deepEqual(compile({ properties: { ['__proto__']: { type: 'string' } } }).warnings, [
+    assert.deepEqual(warningsWithoutRemedy({ properties: { ['__proto__']: { type: 'string' } } }), [
       'rule r: the property __proto__ at #/properties is not checked',
     ])
   })

@@ -86,6 +86,5 @@ async function test(argv: RulesArguments): Promise<DryRun> {
   if (fault !== undefined) throw new GrapevineError('TOPIC_INVALID', `the topic ${fault}`)
   const warn = (warning: string): void => void io().stderr.write(`warning: ${warning}\n`)
   const rules = compileRules(await loadRules(file), { clock: new SystemClock(), logger: { warn }, limits })
-  for (const warning of rules.warnings) warn(warning)
   return rules.test(sample)
 }

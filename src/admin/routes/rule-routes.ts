@@ -1,13 +1,14 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { REDACTED } from '../../../core/logging/redaction.ts'
 import type {
+  RuleControl,
   RuleCounters,
   RuleDefinition,
   RuleList,
   RuleRefusal,
   RuleSample,
 } from '../../../core/ports/rules.ts'
-import { actionOf, rulesSchema } from '../../rules/pipeline/rule-schema.ts'
+import { actionOf, replacementSchema } from '../../rules/pipeline/rule-schema.ts'
 import { totals } from '../../schemas/admin/common-schemas.ts'
 import { ruleOps } from '../../schemas/admin/rules.ts'
 import type { AdminApi, NodePorts } from '../admin-api.ts'
@@ -54,14 +55,14 @@ export function addRuleRoutes(api: AdminApi, { routing, rules: control }: NodePo
       return { members: [{ nodeId: api.nodeId, revision: control.list.revision, rules }] }
     },
     apply: async ({ rules, revision }, { ask }) =>
-      whenApplied(await control.apply(parseRules(rules), revision), ask),
+      whenApplied(await control.apply(parseRules(rules, control), revision), ask),
     delete: async ({ name }, { ask }) => whenApplied(await control.delete(name), ask),
     test({ rules, ...sample }, { caller }) {
       checkTopic('topic', routing.topicFault(sample.topic))
       // Compiling and running arbitrary rules can keep the broker's event loop busy.
       if (rules !== undefined && caller?.role !== 'operator')
         refuse('FORBIDDEN', 'testing a draft needs an operator token')
-      const compiled = rules === undefined ? control.compiled : control.compile(parseRules(rules))
+      const compiled = rules === undefined ? control.compiled : control.compile(parseRules(rules, control))
       return compiled.test(sample as RuleSample)
     },
   })
@@ -72,8 +73,8 @@ function withoutErrorText(counters: RuleCounters): RuleCounters {
   return { ...counters, lastError: counters.lastError && { ...counters.lastError, text: REDACTED } }
 }
 
-function parseRules(rules: unknown): RuleDefinition[] {
-  const { data, error } = rulesSchema.safeParse(rules)
+function parseRules(rules: unknown, { list, limits }: RuleControl): RuleDefinition[] {
+  const { data, error } = replacementSchema(list.rules, limits).safeParse(rules)
   if (error !== undefined) refuseIssues(error.issues.slice(0, 20), 'rules')
   return data
 }

@@ -9,7 +9,6 @@ import { readSecret } from '../../connectors/types/secret-files.ts'
 import { errorMessage, systemErrorCode } from '../../../core/errors.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import { readTlsFiles } from '../../listeners/tls-files.ts'
-import { compileRules } from '../../rules/pipeline/rule-set.ts'
 import { systemPorts } from '../../system/system-ports.ts'
 import { AdminCertificate } from './admin-certificate.ts'
 import { loadAdminJwtVerifier } from './admin-jwt.ts'
@@ -43,8 +42,6 @@ export async function fileFaults(config: NodeConfig, logger: Logger): Promise<st
   const { certFile, keyFile, ...tls } = mqtt.tls
   const uses: Promise<unknown>[] = [Promise.resolve(config).then(checkTlsEngine)]
   const ports = systemPorts(logger)
-  for (const warning of compileRules(config.rules, { ...ports, limits: mqtt }).warnings)
-    logger.warn('a part of a schema is not enforced', { event: 'rule.not-enforced', warning })
   if (certFile !== undefined && keyFile !== undefined)
     uses.push(readTlsFiles({ ...tls, certFile, keyFile }, ports))
   for (const tls of mqtt.listeners.map(tlsOptions)) if (tls) uses.push(readTlsFiles(tls, ports))

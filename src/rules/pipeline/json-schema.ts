@@ -2,7 +2,7 @@
 import { createRequire } from 'node:module'
 import type * as Ajv from 'ajv/dist/2020.js'
 import { isObject } from '../../../core/json-value.ts'
-import { formatCheck } from './schema-formats.ts'
+import { ANNOTATION_FORMAT, formatCheck } from './schema-formats.ts'
 import { exactKeywords, type Payload } from './schema-keywords.ts'
 import { Pattern } from './schema-pattern.ts'
 import type { Schema } from './schema-references.ts'
@@ -30,7 +30,7 @@ interface Cost {
 interface CompiledSchema {
   /** Describes the first violation, if any. Throws if the payload is not JSON, or exceeds `STEPS_MAX`. */
   readonly violationOf: (payload: Payload) => string | undefined
-  /** The parts of the schema that are not enforced. */
+  /** The parts of the schema that are not enforced, each with its place and the remedy. */
   readonly warnings: readonly string[]
 }
 
@@ -47,15 +47,24 @@ export function compileSchema(given: Schema): CompiledSchema {
     const cost = costOf(subschema)
     if (Object.values(cost).some(count => count > 0)) subschema[COST_KEYWORD] = cost
     if (constantsOf(subschema).some(value => Number.isInteger(value) && !Number.isSafeInteger(value)))
-      warnings.set('rounded', `an integer above 2^53 at ${path} is rounded, so its neighbours match too`)
+      warnings.set(
+        'rounded',
+        `an integer above 2^53 at ${path} is rounded, so its neighbours match too; send it as a string, or accept a range with minimum and maximum`,
+      )
     for (const keyword of ['properties', 'patternProperties', 'dependencies'])
       if (Object.hasOwn(subschema[keyword] ?? {}, '__proto__'))
-        warnings.set('__proto__ property', `the property __proto__ at ${path}/${keyword} is not checked`)
+        warnings.set(
+          '__proto__ property',
+          `the property __proto__ at ${path}/${keyword} is not checked; match its name with patternProperties and ^__proto__$`,
+        )
     const { format } = subschema
     if (typeof format !== 'string' || format in ajv.formats) continue
     const check = formatCheck(format, spend)
-    if (check === undefined)
-      warnings.set(`format ${format}`, `the format ${format} at ${path} is not checked`)
+    if (check === undefined && !ANNOTATION_FORMAT.test(format))
+      warnings.set(
+        `format ${format}`,
+        `the format ${format} at ${path} is not checked; correct its spelling, or use pattern or x-format instead`,
+      )
     ajv.addFormat(format, check ?? true)
   }
   const uses = (keyword: string): boolean => [...subschemas.keys()].some(subschema => keyword in subschema)
@@ -63,7 +72,7 @@ export function compileSchema(given: Schema): CompiledSchema {
   if (uses('unevaluatedItems') && ['contains', 'anyOf', 'oneOf', 'if'].some(uses))
     warnings.set(
       'unevaluatedItems',
-      'unevaluatedItems may misjudge items that contains, anyOf, oneOf or if evaluate',
+      'unevaluatedItems may misjudge items that contains, anyOf, oneOf or if evaluate; use items instead',
     )
   const validate = ajv.compile(schema)
   return {
@@ -77,10 +86,10 @@ export function compileSchema(given: Schema): CompiledSchema {
   }
 }
 
-/** Describes the first unknown keyword. Leaves an invalid schema to `compileSchema`, which names its fault. */
-export function unknownKeywordIn(schema: Schema): string | undefined {
+/** Describes the first part that would not be enforced. Leaves an invalid schema to `compileSchema`, which names its fault. */
+export function unenforcedPartOf(schema: Schema): string | undefined {
   try {
-    return new SchemaTranslation(schema).unknownKeyword
+    return compileSchema(schema).warnings[0]
   } catch {
     return undefined
   }

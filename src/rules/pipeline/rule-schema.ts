@@ -1,11 +1,13 @@
 import { z } from 'zod'
+import { isSameJson } from '../../../core/json-value.ts'
 import { limits } from '../../../core/limits.ts'
+import type { MessageLimits, RuleDefinition } from '../../../core/ports/rules.ts'
 import { topicFilterFault } from '../../../core/topic.ts'
 import { isTenantName } from '../../../core/directory/tenant-names.ts'
 import { isRefusedText } from '../../mqtt/control-characters.ts'
 import { reason } from '../../mqtt/reason-codes.ts'
 import { compiled, expressionKeys } from './expression-keys.ts'
-import { compileSchema, unknownKeywordIn } from './json-schema.ts'
+import { compileSchema, unenforcedPartOf } from './json-schema.ts'
 import { MESSAGE_VARIABLES } from './scope.ts'
 import { literalText } from './template.ts'
 import { ruleName, RULES_MAX } from '../../schemas/schema-values.ts'
@@ -97,7 +99,7 @@ export const ruleSchema = z
     error: 'a schema rule cannot be skipped after an error',
   })
 
-/** A list that may include stored rules. Their schemas may have unknown keywords, which only cause warnings. */
+/** A list that may include stored rules. Their schemas may have parts that are not enforced, which only cause warnings. */
 export const storedRulesSchema = z
   .array(ruleSchema)
   .max(RULES_MAX)
@@ -115,23 +117,35 @@ export const storedRulesSchema = z
     }
   })
 
-/** A list that an operator submits. */
+/** The list in a file. `refusedTextFault` needs other settings, so it is checked separately. */
 export const rulesSchema = storedRulesSchema.superRefine((rules, context) => {
   for (const [index, { schema }] of rules.entries()) {
-    const message = schema && unknownKeywordIn(schema)
+    const message = schema && unenforcedPartOf(schema)
     if (message !== undefined) context.addIssue({ code: 'custom', path: [index, 'schema'], message })
   }
 })
 
 export type Rule = z.output<typeof ruleSchema>
 
-/** True if the rule would fail for every message, because the fixed text of a topic or stamp has a control character. */
-export function writesRefusedText(
+/** A list that is to replace `stored`. Its unchanged rules pass, so that one from an earlier release does not block edits of the others. */
+export function replacementSchema(stored: readonly RuleDefinition[], mqtt: MessageLimits): z.ZodType<Rule[]> {
+  return storedRulesSchema.superRefine((rules, context) => {
+    for (const [index, rule] of rules.entries()) {
+      if (stored.some(other => isSameJson(other, rule))) continue
+      const message = rule.schema === undefined ? refusedTextFault(rule, mqtt) : unenforcedPartOf(rule.schema)
+      if (message !== undefined) context.addIssue({ code: 'custom', path: [index], message })
+    }
+  })
+}
+
+/** Describes a rule that would fail for every message, because the fixed text of a topic or stamp has a control character. */
+export function refusedTextFault(
   { rewrite, republish, stamp = {} }: Rule,
-  mqtt: { readonly allowControlCharacters: boolean },
-): boolean {
+  mqtt: MessageLimits,
+): string | undefined {
   const templates = [rewrite ?? republish?.topic ?? '', ...Object.values(stamp)]
-  return templates.some(template => isRefusedText(literalText(template), mqtt))
+  if (!templates.some(template => isRefusedText(literalText(template), mqtt))) return undefined
+  return 'its topic or stamp has a control character, such as a final line break; remove it, or set mqtt.allowControlCharacters'
 }
 
 export function actionOf(rule: object): string {

@@ -24,7 +24,10 @@ const INTERNATIONAL = new Map([
   ['idn-hostname', 'hostname'],
 ])
 
-/** Returns undefined for a format that is only an annotation. */
+/** With these formats, OpenAPI and schema generators name a storage type or a hint for forms. */
+export const ANNOTATION_FORMAT = /^(u?int\d*|float|double|byte|binary|password)$/
+
+/** Returns undefined for a format that cannot be checked. */
 export function formatCheck(name: string, spend: Spend): Check | undefined {
   const check = unmeteredCheck(name, spend)
   if (check === undefined) return undefined

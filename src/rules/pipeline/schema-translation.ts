@@ -22,10 +22,8 @@ export class SchemaTranslation {
   readonly schema: Schema
   /** Every object in `schema` that is itself a schema, with its location in the original. */
   readonly subschemas = new Map<Record<string, unknown>, string>()
-  /** For each keyword that has no effect, a warning about its first use. */
+  /** For each keyword that has no effect, a warning about its first use, with the remedy. */
   readonly warnings = new Map<string, string>()
-  /** Describes the first keyword that the schema's draft does not define, with the remedy. */
-  unknownKeyword: string | undefined
   readonly #draft: number
   readonly #references: SchemaReferences
   /** The targets of references, by location and dynamic scope. */
@@ -69,20 +67,16 @@ export class SchemaTranslation {
   #takesEffect(schema: Schema, keyword: string): boolean {
     if (ANNOTATION.test(keyword)) return false
     const ignore = (why: string): false => {
-      const warning = `${keyword} at ${this.#references.pathOf(schema)} is ignored: ${why}`
+      const warning = `${keyword} at ${this.#references.pathOf(schema)} checks nothing: ${why}`
       if (!this.warnings.has(keyword)) this.warnings.set(keyword, warning)
       return false
     }
-    const unknown = (why: string, remedy: string): false => {
-      this.unknownKeyword ??= `${keyword} at ${this.#references.pathOf(schema)} would check nothing: ${why}${remedy}`
-      return ignore(why)
-    }
     if (![REFERENCE, IN_PLACE, NESTED, ASSERTION].some(kind => kind.test(keyword)))
-      return unknown('unknown keyword; check its spelling', ', or prefix it with x- if it is an annotation')
+      return ignore('unknown keyword; check its spelling, or prefix it with x- if it is an annotation')
     if (this.#draft <= 7 && '$ref' in schema && keyword !== '$ref')
-      return ignore('before draft 2019-09, $ref replaces the keywords next to it')
+      return ignore('before draft 2019-09, $ref replaces the keywords next to it; move $ref into allOf')
     if ((this.#draft < 2019 && SINCE_2019.test(keyword)) || (this.#draft < 2020 && keyword === 'prefixItems'))
-      return unknown('it belongs to a later draft than $schema names', '; change $schema')
+      return ignore('it belongs to a later draft than $schema names; change $schema')
     return true
   }
 
