@@ -16,7 +16,7 @@ interface Line {
   readonly user: string | undefined
 }
 
-const ANY_CLIENT = { clientId: CLIENT_ID }
+const ANY_CLIENT = { clientId: CLIENT_ID, username: USERNAME }
 
 /**
  * Reports a denial that narrows no pattern, and was therefore meant to narrow a user's wider grant. A grant that lies within the denial
