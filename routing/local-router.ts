@@ -81,6 +81,8 @@ export class LocalRouter {
   readonly #seenJournal: SeenJournal
   /** The ids of delivered publications, except forwards to shared subscriptions. */
   readonly seen = new SeenMessages()
+  /** The latest relayed ids that are not on disk, because their delivery stored nothing. */
+  readonly #unstoredRelayed = new Set<MessageId>()
   /** The `sharedKey` of each recent delivery to a member by `deliverToGroup`, for deduplication. The oldest are evicted. */
   readonly #seenShared = new Set<string>()
   /** The nodes, including this one, to which QoS 2 shared-subscription messages other than wills were dispatched. */
@@ -112,6 +114,9 @@ export class LocalRouter {
   /** Implements `LocalRouting.noteSubscription`. */
   noteSubscription(): void {
     this.seen.storeHighest(id => this.#seenJournal.remember({ ...id, isRelayed: false }))
+    if (this.#unstoredRelayed.size === 0) return
+    for (const id of this.#unstoredRelayed) this.#seenJournal.remember({ ...id, isRelayed: true })
+    this.#unstoredRelayed.clear()
   }
 
   /** Called when the node has joined, after `restore`. */
@@ -205,6 +210,8 @@ export class LocalRouter {
       matchCount = this.#deliverFirst(publication, sender, wasRelayed, isResent)
       if (this.journal.appended > before)
         this.#seenJournal.remember({ ...id, isRelayed: wasRelayed, will: storableWill(publication) })
+      else if (wasRelayed && !isWillId(id))
+        evictOldest(this.#unstoredRelayed.add(id), limits.pendingForwardsMax)
     })
     if (matchCount > 0 && isWillId(id) && publication.stamp !== undefined)
       this.wills.noteDelivered(publication, publication.stamp)

@@ -143,6 +143,20 @@ describe('message ids', () => {
     }
   })
 
+  it('of relayed messages that nobody stored are duplicates after a restart, if a subscription has followed them', async () => {
+    const [a] = nodes as [ForwardingNode]
+    const id = { incarnation: 9, number: 5 }
+    const message = { ...publication('old', 1), id }
+    a.local.deliverOnce(message, id, { nodeId: 'b', incarnation: 3 })
+    a.local.noteSubscription()
+    await clock.advance(1)
+    const again = new ForwardingNode({ network, clock, nodeId: 'again', incarnation: 10, disk: a.disk })
+    await again.local.restore()
+    again.local.deliverOnce(message, id, { nodeId: 'c', incarnation: 9 })
+    assert.deepEqual(again.received, [])
+    await again.kill()
+  })
+
   it('below a stored one are duplicates after a restart, except for a queue or a session that awaits a tail', async () => {
     const [a] = nodes as [ForwardingNode]
     const origin = { nodeId: 'c', incarnation: 9 }
