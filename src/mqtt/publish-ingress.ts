@@ -42,6 +42,8 @@ export interface QueueTopics {
   refusalOfTopic(topic: string): Refusal | undefined
   /** True if the message is addressed to a queue or delay connector that would refuse it even when empty. */
   exceedsMaxBytes(message: Publication): boolean
+  /** True if a configured queue or connector has a filter for the topic, but is not available yet. */
+  wouldMissQueue(topic: string): boolean
 }
 
 interface IngressServices

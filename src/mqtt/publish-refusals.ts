@@ -30,7 +30,7 @@ export const refusals = {
   retainedFull: refusal(reason.quotaExceeded, 'the store of retained messages is full; retry later'),
   noSpace: refusal(
     reason.quotaExceeded,
-    'a backlog is at its share of the disk, or a node is low on disk space or memory; retry later',
+    'a backlog is at its share of the disk or not available yet, or a node is low on disk space or memory; retry later',
   ),
   queueFull: refusal(reason.quotaExceeded, 'the queue is full; retry later'),
   queueTooSmall: failure(reason.quotaExceeded, 'the message is larger than the maxBytes of its queue'),

@@ -1,6 +1,6 @@
 /**
- * Decides which new messages a node refuses while it or a peer is low on disk or memory (PROTOCOL 1.7), or a backlog is at its share (1.17).
- * The decision precedes routing, so a refused message reaches no subscriber, and an admitted one is stored for all of them.
+ * Decides which new messages a node refuses while it or a peer is low on disk or memory (PROTOCOL 1.7), a backlog is at its share (1.17),
+ * or a configured queue is not available yet. The decision precedes routing, so a refused message reaches no subscriber, and an admitted one is stored for all of them.
  */
 import { ThrottledLog } from '../../core/logging/throttled-log.ts'
 import type { LogFields } from '../../core/ports/logger.ts'
@@ -16,6 +16,7 @@ export interface AdmissionServices extends Pick<
   'clock' | 'diskShare' | 'index' | 'logger' | 'room' | 'router' | 'stats'
 > {
   readonly retained: RetainedMessages
+  readonly queues?: { wouldMissQueue(topic: string): boolean } | undefined
 }
 
 export class SpaceAdmission {
@@ -55,8 +56,10 @@ export class SpaceAdmission {
 
   /** True if this node or a subscriber's node has no space for the message. Counts and logs that. */
   refuses({ source }: PublishOrigin, message: Publication): boolean {
-    const { room, diskShare, router, stats } = this.#services
+    const { room, diskShare, router, stats, queues } = this.#services
     if (message.qos === 0 || source.usesReserve === true) return false
+    // `ConfiguredQueues` has logged the cause.
+    if (queues?.wouldMissQueue(message.topic) === true) return true
     const peer = router.peerWithoutSpace(message)
     const isAtShare = diskShare.isRefusing && router.reachesFullBacklog(message)
     const lacksSpace = peer !== undefined || isAtShare || (room.isFull && this.#needsSpace(message))

@@ -1,6 +1,7 @@
 /**
  * Holds back all publishers of a starting node until it routes to the queues and connectors in its configuration. Only a serving node
- * creates partitions, so without this wait the first messages could be acknowledged and miss them.
+ * creates partitions, so without this wait the first messages could be acknowledged and miss them. If the wait times out, the node
+ * refuses only the messages that a missing queue would store.
  *
  * If one of them is new or edited, the other members must route to it too, so that a program can publish through any node once this one is ready.
  */
@@ -8,7 +9,9 @@ import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { Feature } from '../../core/ports/feature.ts'
 import type { ReadinessCheck } from '../../core/ports/operator/node-status.ts'
-import type { QueueControl } from '../../core/ports/queues.ts'
+import type { QueueControl, QueueOptions } from '../../core/ports/queues.ts'
+import { routedFilters } from '../../core/queues/queue-names.ts'
+import { topicMatches } from '../../core/topic.ts'
 import type { RouteConfirmation } from './route-confirmation.ts'
 
 const POLL_MS = 20
@@ -34,30 +37,33 @@ export class ConfiguredQueues implements Feature {
   pendingEdits: () => readonly string[] = () => []
   readonly #ports: ConfiguredQueuesPorts
   readonly #isAnyConfigured: boolean
-  readonly #missing: Set<string>
+  /** The filters of each queue that this node has not routed to yet. */
+  readonly #missing: Map<string, readonly string[]>
+  /** The queues that were declared at the last poll. */
+  #declared = new Set<string>()
   /** The queues that were not declared when this node started. */
   #new: readonly string[] = []
   #pollTimer: Timer | undefined
   #timeoutTimer: Timer | undefined
   #isStopped = false
 
-  constructor(names: readonly string[], ports: ConfiguredQueuesPorts) {
+  constructor(configured: readonly QueueOptions[], ports: ConfiguredQueuesPorts) {
     this.#ports = ports
-    this.#missing = new Set(names)
-    this.#isAnyConfigured = names.length > 0
+    this.#missing = new Map(configured.map(queue => [queue.name, routedFilters(queue)]))
+    this.#isAnyConfigured = configured.length > 0
   }
 
   start(): void {
     for (const name of this.#ports.queues.superseded) this.#missing.delete(name)
-    const declared = new Set(this.#ports.queues.declared().map(({ name }) => name))
-    this.#new = [...this.#missing].filter(name => !declared.has(name))
+    this.#followDeclarations()
+    this.#new = [...this.#missing.keys()].filter(name => !this.#declared.has(name))
   }
 
   serve(): void {
     if (!this.#isAnyConfigured) return this.#open()
     this.#timeoutTimer = this.#ports.clock.schedule(TIMEOUT_MS, () => {
       this.#ports.logger.warn(
-        'accepting messages although configured queues or connectors are not available: they miss the messages published until then; see grapevine queues list',
+        'serving although configured queues or connectors are not available: messages for their filters are refused until then; see grapevine queues list',
         { event: 'queue.missing', queues: this.#awaited() },
       )
       this.#open()
@@ -74,24 +80,38 @@ export class ConfiguredQueues implements Feature {
   /** After the timeout the check only warns, so that it cannot block a rolling restart. */
   readiness(): ReadinessCheck[] {
     if (!this.#isAnyConfigured) return []
-    const missing = [...this.#missing].join(', ')
+    const missing = [...this.#missing.keys()].join(', ')
     if (!this.isReady)
       return [{ name: 'queues', ok: false, detail: `waiting for ${this.#awaited().join(', ')}` }]
     if (missing === '')
       return [
         { name: 'queues', ok: true, detail: 'the configured queues and connectors were found at startup' },
       ]
-    const detail = `configured but not available, so their messages are not stored: ${missing}`
+    const detail = `configured but not available, so their messages are refused: ${missing}`
     return [{ name: 'queues', ok: true, warns: true, detail }]
   }
 
+  /** True if a configured queue would miss a message to this topic, because this node does not route to it yet. */
+  wouldMiss(topic: string): boolean {
+    if (this.#missing.size === 0) return false
+    return this.#missing.values().some(filters => filters.some(filter => topicMatches(filter, topic)))
+  }
+
+  /** Stops waiting for the queues that have been deleted. */
+  #followDeclarations(): void {
+    const declared = new Set(this.#ports.queues.declared().map(({ name }) => name))
+    for (const name of this.#declared.difference(declared)) this.#missing.delete(name)
+    this.#declared = declared
+  }
+
   #awaited(): readonly string[] {
-    return this.#missing.size > 0 ? [...this.#missing] : [...this.#new, ...this.pendingEdits()]
+    return this.#missing.size > 0 ? [...this.#missing.keys()] : [...this.#new, ...this.pendingEdits()]
   }
 
   async #poll(): Promise<void> {
     const { clock, queues, confirmation } = this.#ports
-    const names = [...this.#missing]
+    this.#followDeclarations()
+    const names = [...this.#missing.keys()]
     const routed = await Promise.all(names.map(name => queues.isRouted(name)))
     if (this.#isStopped) return
     for (const [index, name] of names.entries()) if (routed[index] === true) this.#missing.delete(name)

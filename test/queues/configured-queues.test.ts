@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { mock } from 'node:test'
 import type { SimNode } from '../../sim/world/sim-node.ts'
 import { defaults, Stage } from '../sim/support/queue-stage.ts'
+import { BrokerQueues } from '../../src/queues/broker-queues.ts'
 import { QueueRecords } from '../../src/queues/queue-records.ts'
 
 describe('A starting node with a configured queue', function () {
@@ -77,5 +78,45 @@ describe('A starting node with a configured queue', function () {
     }
     await stage.pass(20)
     assert.deepEqual([node.isReady, checkOf(node)?.warns], [true, undefined])
+  })
+
+  describe('that is still unavailable after five seconds', () => {
+    let stage: Stage
+    let node: SimNode
+
+    beforeEach(async () => {
+      stage = new Stage(1, 2, [])
+      node = stage.world.nodes[0] as SimNode
+      await stage.boot(stage.world.nodes.slice(1))
+      Object.assign(stage.world, { queues: [{ ...defaults, name: 'jobs', filters: ['jobs/+'] }] })
+    })
+
+    afterEach(() => mock.restoreAll())
+
+    async function isAccepted(topic: string): Promise<boolean> {
+      const outcome = node.broker?.messages.publish({ ...message, topic })
+      await stage.pass(1)
+      return (await outcome) === 'accepted'
+    }
+
+    it('refuses only the messages that the queue would miss, until it exists', async () => {
+      mock.method(QueueRecords.prototype, 'declare', () => Promise.reject(new Error('refused')))
+      node.boot()
+      await stage.pass(8)
+      assert.deepEqual([await isAccepted('jobs/1'), await isAccepted('other')], [false, true])
+      mock.restoreAll()
+      await stage.pass(20)
+      assert.deepEqual([await isAccepted('jobs/1'), stage.statusOf('jobs')?.messages], [true, 1])
+    })
+
+    it('accepts them again when an operator deletes the queue', async () => {
+      mock.method(BrokerQueues.prototype, 'isRouted', () => Promise.resolve(false))
+      node.boot()
+      await stage.pass(8)
+      assert.equal(await isAccepted('jobs/1'), false)
+      void node.broker?.features.queues.delete('jobs')
+      await stage.pass(3)
+      assert.equal(await isAccepted('jobs/1'), true)
+    })
   })
 })

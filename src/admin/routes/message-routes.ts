@@ -20,7 +20,7 @@ const REFUSALS: Record<Exclude<PublishOutcome, 'accepted' | 'under-way' | object
   ],
   'no-space': [
     'NO_ROOM',
-    'a backlog is at its share of the disk, or a node is low on disk space or memory: see grapevine status',
+    'a backlog is at its share of the disk or not available yet, or a node is low on disk space or memory: see grapevine status',
   ],
   'no-queue': ['NOT_QUEUED', 'the durable queue is full, or not declared: see grapevine queues'],
 }

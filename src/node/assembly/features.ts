@@ -23,13 +23,14 @@ export function assembleFeatures(ports: BrokerPorts, options: BrokerOptions, par
   const { context, coordinator, timeline, forwarder, mqtt, links, bans, queues } = parts
   const { sharedIndex } = parts.retainedReplication
 
-  const configured = (options.declared ?? []).map(({ name }) => name)
+  const configured = options.declared ?? []
   const confirmation = new RouteConfirmation({
     coordinator,
     transport: ports.transport,
     barrier: parts.interest,
   })
   const configuredQueues = new ConfiguredQueues(configured, { clock, logger, queues, confirmation })
+  queues.clients.wouldMissQueue = topic => configuredQueues.wouldMiss(topic)
   if (configured.length > 0) void mqtt.sessions.delayConnects(configuredQueues.ready)
 
   const connectors = new BrokerConnectors(queues, {

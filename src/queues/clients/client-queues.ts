@@ -45,6 +45,7 @@ interface ClientQueuesPorts {
 export class ClientQueues implements QueuePort {
   readonly intercept: QueuePort['intercept'] = (...args) =>
     handleTopicAck(this.#ports.declarations, this.#ports.connector, ...args)
+  wouldMissQueue: QueuePort['wouldMissQueue'] = () => false
   readonly #ports: ClientQueuesPorts
   /** The attached consumers, by client id and then by stored filter. */
   readonly #active = new Map<ClientId, Map<string, ClientConsumer>>()
