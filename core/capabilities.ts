@@ -31,6 +31,8 @@ export const capabilities = {
   qos0Order: { protocolLevel: 5 },
   /** As a session's owner, the member checks the user that a request names (PROTOCOL 5.12). */
   userChecks: { protocolLevel: 5 },
+  /** The member reads the access part of a migrating session (coordination/WIRE.md). */
+  accessParts: { protocolLevel: 5 },
 } satisfies Record<string, Requirement>
 
 export type Capability = keyof typeof capabilities

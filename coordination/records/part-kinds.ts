@@ -11,6 +11,7 @@ export const partKind = {
   stamp: 9,
   extraGaps: 10,
   unannounced: 11,
+  access: 12,
 } as const
 
 export const tailFlag = { ignoresWatermarks: 1, passed: 2, held: 4 } as const

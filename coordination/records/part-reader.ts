@@ -137,6 +137,19 @@ export class PartReader extends ByteReader {
     return { isUnannounced: true }
   }
 
+  /** Reads the access part that may follow that mark. */
+  access(): Pick<SessionRecord, 'login' | 'suspended'> {
+    if (this.buffer[this.at] !== partKind.access) return {}
+    this.uint8()
+    const json = this.text(4)
+    try {
+      const { login, suspended } = JSON.parse(json) as SessionRecord
+      return { ...(login && { login }), ...(Array.isArray(suspended) && { suspended }) }
+    } catch {
+      return malformed()
+    }
+  }
+
   ids(): MessageId[] {
     return this.list(() => this.#id(), this.uint16())
   }

@@ -123,6 +123,13 @@ export class PartWriter extends ByteWriter {
     if (isUnannounced === true) this.uint8(partKind.unannounced)
   }
 
+  /** Writes the state that revocation needs, if there is any. It must directly follow `announcement`. */
+  access({ login, suspended }: SessionRecord): void {
+    if ((login ?? suspended) === undefined) return
+    this.uint8(partKind.access)
+    this.text(JSON.stringify({ login, suspended }), 4)
+  }
+
   /** Writes a count and the message ids. Throws if there are more than 65,535. */
   ids(ids: readonly MessageId[]): void {
     this.uint16(ids.length)

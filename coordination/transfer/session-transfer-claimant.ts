@@ -238,6 +238,7 @@ export class TransferClaimant {
         ...session,
         ...reader.identity(),
         ...reader.announcement(),
+        ...reader.access(),
         token,
         tails: [...others, mark],
         ...(mayBeCapped && { mayBeCapped }),

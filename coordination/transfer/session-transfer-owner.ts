@@ -207,8 +207,9 @@ export class TransferOwner {
     move.writer.session(session)
     move.writer.identity(session)
     move.writer.stamp(session)
-    if (this.#ports.transport.capabilities.supports(move.to, 'unannouncedSessions'))
-      move.writer.announcement(session)
+    const { capabilities } = this.#ports.transport
+    if (capabilities.supports(move.to, 'unannouncedSessions')) move.writer.announcement(session)
+    if (capabilities.supports(move.to, 'accessParts')) move.writer.access(session)
     this.#send(move)
   }
 

@@ -151,6 +151,14 @@ export interface FileNames {
   readonly acl: { hasUser(name: string): boolean; readonly tenants: ReadonlySet<string> } | undefined
 }
 
+/** The keys that verify clients' tokens. Those of a JWKS URL can change without a reload. */
+export interface TrustedKeys {
+  /** Returns a value that changes when the keys do. Refreshes an old key set in the background. */
+  revision(): string
+  /** Takes a `TokenKey.fingerprint`. Resolves to true only if the key is known to have been replaced or dropped. Never rejects. */
+  isWithdrawn(fingerprint: string): Promise<boolean>
+}
+
 /** The authentication sources and ACLs, replaced atomically on reload. */
 export interface AccessPolicy {
   /** For comparing nodes: a hash of the user and ACL files, `auth.anonymous`, `auth.order` and `auth.refuseUnreadable`. */
@@ -163,6 +171,8 @@ export interface AccessPolicy {
   readonly credentials?: CredentialSource
   /** Authentication settings of individual listeners, by listener name. They override the global ones. */
   readonly entries?: ReadonlyMap<string, ListenerAuth>
+  /** Present with `auth.jwt`. */
+  readonly tokenKeys?: TrustedKeys | undefined
   /** If absent, accepted clients are unrestricted. */
   readonly rules?: AccessRules
   /** Present with `auth.http.authorize.url`. It applies to the clients that connect while it is set. */

@@ -6,7 +6,7 @@ import { decodeProtectedHeader, errors, type JWTPayload } from 'jose'
 import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import { errorMessage } from '../../core/errors.ts'
 import { claimText, hasClaim, parseClaim } from '../../core/jwt-claims.ts'
-import type { CredentialSource, Credentials, Verdict } from '../../core/ports/access-policy.ts'
+import type { CredentialSource, Credentials, TrustedKeys, Verdict } from '../../core/ports/access-policy.ts'
 import { TokenKey } from '../../core/token-key.ts'
 import { isAbsent } from './client-acl.ts'
 import { grantOf, pinnedIdFault } from './client-grant.ts'
@@ -36,6 +36,10 @@ interface AuthSettings {
   readonly http?: { readonly authorize: { readonly url?: string | undefined } }
 }
 
+export interface JwtCredentials extends CredentialSource {
+  readonly keys: TrustedKeys
+}
+
 /** The entry of `claims` for an issuer whose tokens have no audience. */
 const NO_AUDIENCE = 'aud='
 
@@ -44,7 +48,7 @@ export async function loadJwtCredentials(
   auth: AuthSettings,
   ports: ClockAndLogger,
   cache?: KeySetCache,
-): Promise<CredentialSource | undefined> {
+): Promise<JwtCredentials | undefined> {
   const { jwt, caFile } = auth
   const keys = await loadTokenVerifier(jwt, await readCaFile(caFile), ports, 'auth.jwt', cache)
   if (jwt.jwks !== undefined && !jwt.claims.some(claim => /^(?:iss|aud)=./.test(claim)))
@@ -64,14 +68,14 @@ function jwtCredentials(
   { jwt: options, http }: AuthSettings,
   keys: TokenVerifier,
   ports: ClockAndLogger,
-): CredentialSource {
+): JwtCredentials {
   const hasAuthorizer = http?.authorize.url !== undefined
   const claims = options.claims
     .filter(claim => claim !== NO_AUDIENCE)
     .map(claim => parseClaim(claim.replaceAll('${username}', '%u').replaceAll('${clientid}', '%c')))
   const hasAudience = claims.some(([name]) => name === 'aud')
   const usernameClaim = options.usernameClaim ?? claims.find(([, value]) => value === '%u')?.[0] ?? 'sub'
-  return { check, isProofValid: (_username, proof) => proof instanceof TokenKey && keys.trusts(proof) }
+  return { keys, check, isProofValid: (_username, proof) => proof instanceof TokenKey && keys.trusts(proof) }
 
   function check(credentials: Credentials, done: (verdict: Verdict) => void): void {
     const { username, password } = credentials

@@ -1,6 +1,7 @@
 /** Loads the keys for JWT verification from a file or a JWKS URL. */
 import { createPublicKey, createSecretKey } from 'node:crypto'
 import { errors, jwtVerify, type JWTVerifyOptions } from 'jose'
+import type { TrustedKeys } from '../../core/ports/access-policy.ts'
 import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import { decodePem, decodeSecret, decodeText } from '../../core/decode-text.ts'
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
@@ -19,7 +20,7 @@ export interface TokenKeys {
   readonly jwks?: string | undefined
 }
 
-export interface TokenVerifier {
+export interface TokenVerifier extends TrustedKeys {
   /** Rejects if the token is invalid, and with KeysMissing if no key set is available. */
   verify(token: string, options: JWTVerifyOptions): Promise<VerifiedToken>
   /** False if a key that has verified a token has been replaced or withdrawn since. Refreshes an old key set in the background. */
@@ -32,6 +33,8 @@ export class KeysMissing extends Error {}
 /** Holds the latest keys from a JWKS URL. A verifier that is given a filled cache refreshes it at its first use. */
 export interface KeySetCache {
   keys?: KeySet
+  /** The fingerprints of keys that were in use before `keys` was fetched. Any other key may be newer than `keys`. */
+  earlier?: ReadonlySet<string>
 }
 
 /**
@@ -93,11 +96,19 @@ function singleKey(
   return {
     verify: async (token, options) => ({ payload: (await verify(token, options)).payload, key }),
     trusts: ({ fingerprint }) => fingerprint === key.fingerprint,
+    revision: () => key.fingerprint,
+    isWithdrawn: fingerprint => Promise.resolve(fingerprint !== key.fingerprint),
   }
 }
 
-function readKeySet(setting: string, path: string): Promise<TokenVerifier> {
-  return readKeyFile(setting, path, contents => new KeySet(JSON.parse(decodeText(contents))))
+async function readKeySet(setting: string, path: string): Promise<TokenVerifier> {
+  const keys = await readKeyFile(setting, path, contents => new KeySet(JSON.parse(decodeText(contents))))
+  return {
+    verify: (token, options) => keys.verify(token, options),
+    trusts: key => keys.trusts(key),
+    revision: () => keys.revision,
+    isWithdrawn: fingerprint => Promise.resolve(!keys.fingerprints.has(fingerprint)),
+  }
 }
 
 async function readKeyFile<T>(setting: string, path: string, parse: (contents: Buffer) => T): Promise<T> {
@@ -132,8 +143,30 @@ function remoteKeySet(caller: HttpCaller, cache: KeySetCache, ports: ClockAndLog
   let fetching: Promise<void> | undefined
   /** Resolves when the refresh of an old key set has ended or has taken `REFRESH_WAIT_MS`. */
   let refreshWait: Promise<void> | undefined
+  /** The keys that `isWithdrawn` has been asked about. They may have verified tokens only on other nodes. */
+  const queried = new Set<string>()
 
-  return { verify, trusts }
+  return { verify, trusts, revision, isWithdrawn }
+
+  function revision(): string {
+    if (cache.keys === undefined) return ''
+    refreshIfOld()
+    return cache.keys.revision
+  }
+
+  async function isWithdrawn(fingerprint: string): Promise<boolean> {
+    const isNew = !queried.has(fingerprint)
+    queried.add(fingerprint)
+    refreshIfOld()
+    await refreshWait
+    const isTrusted = (): boolean => cache.keys?.fingerprints.has(fingerprint) === true
+    const isUndecided = (): boolean => !isTrusted() && cache.earlier?.has(fingerprint) !== true
+    // A request that is in progress may have been sent before the key was published.
+    if (isUndecided()) await fetching
+    if (isUndecided() && (isNew || clock.now() - fetchedAtMs > PAUSE_MS)) fetching ??= fetchKeys()
+    if (isUndecided()) await fetching
+    return !isTrusted() && !isUndecided()
+  }
 
   function trusts(key: TokenKey): boolean {
     refreshIfOld()
@@ -177,10 +210,12 @@ function remoteKeySet(caller: HttpCaller, cache: KeySetCache, ports: ClockAndLog
 
   async function fetchKeys(): Promise<void> {
     fetchedAtMs = clock.now()
+    const earlier = new Set([...queried, ...(cache.earlier ?? []), ...(cache.keys?.fingerprints ?? [])])
     try {
       const { status, json } = await caller.fetchJson()
       if (status !== 200) throw new Error(`answered HTTP ${status}`)
       cache.keys = new KeySet(json)
+      cache.earlier = earlier
     } catch (error) {
       fault =
         error instanceof errors.JWKSInvalid ? 'answered JSON that is not a key set' : errorMessage(error)

@@ -21,15 +21,17 @@ export function tokenKeyOf(key: KeyObject): TokenKey {
 
 /** One version of a JSON Web Key Set. */
 export class KeySet {
+  readonly fingerprints: ReadonlySet<string>
+  /** Equal for sets with equal keys. */
+  readonly revision: string
   readonly #find: ReturnType<typeof createLocalJWKSet>
-  readonly #fingerprints: ReadonlySet<string>
   readonly #usedKeys = new WeakMap<webcrypto.CryptoKey, TokenKey>()
 
   /** Throws JWKSInvalid if `json` is not a key set. */
   constructor(json: unknown) {
     const set = json as JSONWebKeySet
     this.#find = createLocalJWKSet(set)
-    this.#fingerprints = new Set(
+    this.fingerprints = new Set(
       set.keys.flatMap(key => {
         try {
           return tokenKeyOf(createPublicKey({ key, format: 'jwk' })).fingerprint
@@ -38,10 +40,11 @@ export class KeySet {
         }
       }),
     )
+    this.revision = [...this.fingerprints].sort().join()
   }
 
   trusts({ fingerprint }: TokenKey): boolean {
-    return this.#fingerprints.has(fingerprint)
+    return this.fingerprints.has(fingerprint)
   }
 
   async verify(token: string, options: JWTVerifyOptions): Promise<VerifiedToken> {

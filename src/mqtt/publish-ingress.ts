@@ -255,7 +255,7 @@ export class PublishIngress {
     const output = this.rules?.run(origin, target) ?? { message: target, copies: [] }
     return 'reasonCode' in output
       ? output
-      : delayed.wrap(origin, request, withRefusableMessage(output, message))
+      : delayed.wrap(origin, request, message, withRefusableMessage(output, message))
   }
 
   #publishOutput(

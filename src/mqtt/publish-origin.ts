@@ -2,9 +2,10 @@
 import type { HeldPublisher } from '../../core/ports/routing.ts'
 import type { ClientId } from '../../core/ids.ts'
 import type { ClientRights } from '../../core/ports/access-policy.ts'
-import type { StoredIdentity } from '../../core/ports/storage/session-journal.ts'
+import type { StoredIdentity, StoredLogin } from '../../core/ports/storage/session-journal.ts'
 import type { LateWill } from '../../core/retained/late-will.ts'
 import type { QueueDeliveries } from './session/session-client.ts'
+import type { LoginFacts } from './session/stored-login.ts'
 import type { Subscriber } from './session/slow-subscribers.ts'
 
 export interface PublishSource {
@@ -103,14 +104,14 @@ export const sources = {
 } as const satisfies Record<string, PublishSource>
 
 /** The source and identity of a publisher. For a client or a link, it is the connection itself. */
-export interface PublishOrigin {
+export interface PublishOrigin extends LoginFacts {
   readonly source: PublishSource
   readonly clientId?: ClientId | undefined
-  /** The authenticated user. */
-  readonly username?: string | undefined
   /** Absent if no ACL applies. */
   readonly rights?:
     (Pick<ClientRights, 'mayWrite' | 'mayWriteDelayed'> & { record?(): StoredIdentity }) | undefined
+  /** Set for a will. */
+  readonly login?: StoredLogin | undefined
   /** If set, the outcome does not wait for slow subscribers. They hold this instead. */
   readonly backpressure?: HeldPublisher | undefined
   /** Set for a will or other message that is published some time after its connection ended. */

@@ -65,6 +65,8 @@ export const marksFormat = objectFormat<SessionMarks>({
   username: 'username',
   grant: ['grant', grant],
   stamp: 'stamp',
+  login: 'login',
+  suspended: 'suspended',
   inflightWindow: 'inflightWindow',
   arrivedAfter: 'arrivedAfter',
   departure: ['departure', departure],

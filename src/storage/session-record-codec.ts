@@ -59,6 +59,8 @@ export function encodeSession(
     username: record.username,
     grant: record.grant,
     stamp: record.stamp,
+    login: record.login,
+    suspended: record.suspended,
     departure: record.departure,
     tails: record.tails,
     watermarks: record.watermarks,

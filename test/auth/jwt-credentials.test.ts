@@ -7,6 +7,7 @@ import { exportJWK, SignJWT, type JWTPayload } from 'jose'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { loadJwtCredentials } from '../../src/auth/jwt-credentials.ts'
+import { tokenKeyOf } from '../../src/auth/key-set.ts'
 import { configSchema } from '../../src/config/schema.ts'
 import { loadAccess } from '../../src/node/wiring/load-access.ts'
 import { UserStores } from '../../src/node/wiring/user-stores.ts'
@@ -261,6 +262,20 @@ describe('JwtCredentials', () => {
         assert.equal((await verdictOn(credentials, { password })).type, 'allowed', moment)
         server.answer = () => ({ status: 503 })
       }
+    })
+
+    it("gives the node's policy the keys, whose revision changes only when they do", async () => {
+      const config = configSchema.parse({ auth: { jwt: { jwks: server.url } } })
+      const ports = { clock, random: new SeededRandom(1), logger: silentLogger }
+      const { tokenKeys = assert.fail() } = await loadAccess(config, ports)
+      const { fingerprint } = tokenKeyOf(ec.publicKey)
+      assert.equal(await tokenKeys.isWithdrawn(fingerprint), false)
+      const revision = tokenKeys.revision()
+      assert.equal(await tokenKeys.isWithdrawn('another key'), true)
+      assert.deepEqual([server.requests.length, tokenKeys.revision()], [2, revision])
+      served = await keySet({ b: next.publicKey })
+      await tokenKeys.isWithdrawn('a third key')
+      assert.notEqual(tokenKeys.revision(), revision)
     })
 
     it('follows key rotation, and refuses the removed key', async () => {

@@ -20,6 +20,7 @@ const QUEUE_FIELDS = `
 
 const SESSION_JSON = `{
   "username": "u", "grant": {"username": "g", "rules": "any"}, "stamp": "s", "unsentFrom": 16,
+  "login": {"key": "k", "isFileUser": true, "remote": "r", "claimedUsername": "n"}, "suspended": ["h"],
   "departure": {"to": "b", "nextPosition": 3, "restTo": 4, "isGiven": true, "isWithdrawn": true},
   "tails": [{
     "from": "a", "token": {"epoch": 1, "revision": 2}, "position": 5, "restTo": 6, "isLoose": true, "isPassed": true, "owing": ["c"],
@@ -88,6 +89,8 @@ const session: Required<Omit<SessionRecord, 'mayBeCapped' | 'isUnannounced'>> = 
   username: 'u',
   grant: { username: 'g', rules: 'any' },
   stamp: 's',
+  suspended: ['h'],
+  login: { key: 'k', isFileUser: true, remote: 'r', claimedUsername: 'n' },
   departure,
   tails: [tail],
   watermarks: ids(9),

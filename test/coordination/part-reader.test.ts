@@ -100,6 +100,8 @@ describe('session part serialization', () => {
       disconnectedAtMs: 400,
       username: 'u',
       stamp: 's',
+      login: { key: 'k' },
+      suspended: ['h'],
       tails: [{ from: 'a', token, position: 3 }],
       watermarks: ids,
       beyond: ids,
@@ -116,9 +118,10 @@ describe('session part serialization', () => {
       writer.identity(sent)
       writer.stamp(sent)
       writer.announcement({ ...sent, token })
+      writer.access({ ...sent, token })
       const reader = new PartReader(writer.bytes(), 1000)
       assert.deepEqual(
-        { ...reader.session(), ...reader.identity(), ...reader.announcement() },
+        { ...reader.session(), ...reader.identity(), ...reader.announcement(), ...reader.access() },
         { ...sent, nextPosition: 0 },
       )
     }

@@ -356,6 +356,18 @@ describe('an authorization service', () => {
       assert.deepEqual(topicsOf(observer), ['kept'])
     })
 
+    it("about an offline client's delayed will when it is due, which only a denial discards", async () => {
+      for (const topic of ['allowed', 'denied', 'failed']) {
+        const will = { topic, payload: 'gone', properties: { willDelayInterval: 5 } }
+        const client = await harness.connect(topic, { ...PERSISTENT, will })
+        await wait()
+        client.vanish()
+      }
+      answer = ({ topic }) => (topic === 'failed' ? FAILURE : topic === 'allowed')
+      await wait(10_000)
+      assert.deepEqual(topicsOf(observer), ['allowed', 'failed'])
+    })
+
     it('not about an automatic subscription', async () => {
       await start({}, CACHE_MS, { autoSubscribe: [{ filter: 'secret/${clientid}', qos: 1 }] })
       const client = await harness.connect('c')

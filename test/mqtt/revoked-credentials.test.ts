@@ -3,15 +3,15 @@ import { generateKeyPairSync, type KeyObject } from 'node:crypto'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { mock } from 'node:test'
+import type { IConnectPacket } from 'mqtt-packet'
 import { exportJWK, SignJWT } from 'jose'
-import type { AccessPolicy } from '../../core/ports/access-policy.ts'
+import type { AccessPolicy, CredentialSource } from '../../core/ports/access-policy.ts'
 import { TokenKey } from '../../core/token-key.ts'
 import { ClientRules } from '../../src/auth/client-rules.ts'
 import { loadJwtCredentials } from '../../src/auth/jwt-credentials.ts'
-import type { TokenKeys } from '../../src/auth/jwt-keys.ts'
-import { recordPublisher, revocationCheck } from '../../src/mqtt/delayed/publisher-check.ts'
-import { sources } from '../../src/mqtt/publish-origin.ts'
-import { SessionRights } from '../../src/mqtt/session/session-rights.ts'
+import { loadTokenVerifier, type TokenKeys } from '../../src/auth/jwt-keys.ts'
+import { tokenKeyOf } from '../../src/auth/key-set.ts'
 import { AnsweringServer, json } from '../support/answering-server.ts'
 import { until } from '../support/polling.ts'
 import { silentLogger } from '../support/silent-logger.ts'
@@ -19,6 +19,10 @@ import type { MemoryClient } from './support/memory-stream.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'
 
 const WILL = { topic: 'will', payload: 'gone', qos: 0 } as const
+const DELAYED_WILL = {
+  will: { ...WILL, properties: { willDelayInterval: 5 } },
+  properties: { sessionExpiryInterval: 60 },
+}
 const newPair = () => generateKeyPairSync('ec', { namedCurve: 'P-256' })
 const [first, second] = [newPair(), newPair()]
 const isRevoked = (client: MemoryClient): boolean => client.of('disconnect')[0]?.reasonCode === 0x87
@@ -34,11 +38,15 @@ describe('a client whose JWT key is no longer trusted', () => {
   async function load(keys: TokenKeys): Promise<number> {
     const jwt = { from: 'password', claims: [], ...keys } as const
     const credentials = await loadJwtCredentials({ jwt }, { clock: harness.clock, logger: silentLogger })
-    return harness.broker.setAccess({ credentials: credentials! })
+    return harness.broker.setAccess({ credentials: credentials!, tokenKeys: credentials!.keys })
   }
 
   /** The token has no user name. */
-  async function login(clientId: string, key: KeyObject | Buffer): Promise<MemoryClient> {
+  async function login(
+    clientId: string,
+    key: KeyObject | Buffer,
+    fields: Partial<IConnectPacket> = {},
+  ): Promise<MemoryClient> {
     const token = await new SignJWT()
       .setProtectedHeader({ alg: Buffer.isBuffer(key) ? 'HS256' : 'ES256' })
       .sign(key)
@@ -46,6 +54,7 @@ describe('a client whose JWT key is no longer trusted', () => {
       username: 'x',
       password: Buffer.from(token),
       will: WILL,
+      ...fields,
     })
     await until(async () => {
       await harness.settle()
@@ -107,6 +116,68 @@ describe('a client whose JWT key is no longer trusted', () => {
     }
   })
 
+  for (const [restarts, secret, wills] of [
+    [false, 'replacement', 0],
+    [true, 'replacement', 0],
+    [true, 'leaked', 1],
+  ] as const)
+    it(`${wills === 0 ? 'loses' : 'keeps'} its delayed will while offline, if ${restarts ? 'a restart' : 'a reload'} ${wills === 0 ? 'replaces' : 'keeps'} the key`, async () => {
+      const secretFile = join(directory, 'secret')
+      await writeFile(secretFile, 'leaked')
+      await load({ secretFile })
+      ;(await login('c', Buffer.from('leaked'), DELAYED_WILL)).vanish()
+      await harness.clock.advance(1000)
+      if (restarts) harness = await harness.afterCrash()
+      await writeFile(secretFile, secret)
+      await load({ secretFile })
+      await harness.clock.advance(10_000)
+      assert.equal(harness.broker.stats.willsPublished, wills)
+    })
+
+  it('cannot have its delayed will published early by a clean start with a trusted key', async () => {
+    const secretFile = join(directory, 'secret')
+    await writeFile(secretFile, 'leaked')
+    await load({ secretFile })
+    ;(await login('c', Buffer.from('leaked'), DELAYED_WILL)).vanish()
+    await writeFile(secretFile, 'replacement')
+    await load({ secretFile })
+    await login('c', Buffer.from('replacement'))
+    assert.equal(harness.broker.stats.willsPublished, 0)
+  })
+
+  it('is known to a node that has not seen the key, but only from a key set that was fetched afterwards', async () => {
+    const third = newPair()
+    let served = await keySet(first.publicKey)
+    const server = await AnsweringServer.start(() => ({ status: 503 }))
+    try {
+      const ports = { clock: harness.clock, logger: silentLogger }
+      const keys = (await loadTokenVerifier({ jwks: server.url }, undefined, ports))!
+      const isWithdrawn = ({ publicKey }: typeof first) => keys.isWithdrawn(tokenKeyOf(publicKey).fingerprint)
+      assert.equal(await isWithdrawn(third), false, 'no key set is available')
+      server.answer = () => json(served)
+      await harness.clock.advance(11_000)
+      assert.deepEqual([await isWithdrawn(third), await isWithdrawn(first)], [true, false])
+      served = await keySet(second.publicKey)
+      assert.equal(await isWithdrawn(second), false, 'the key is newer than the cached set')
+      server.answer = () => ({ status: 503 })
+      await harness.clock.advance(301_000)
+      const answers = [await isWithdrawn(first), await isWithdrawn(second), await isWithdrawn(newPair())]
+      assert.deepEqual(answers, [true, false, false])
+    } finally {
+      await server.stop()
+    }
+  })
+
+  it('is looked for only after the keys have changed', async () => {
+    const secretFile = join(directory, 'secret')
+    await writeFile(secretFile, 'secret')
+    await load({ secretFile })
+    await login('c', Buffer.from('secret'))
+    const check = mock.method(harness.broker.access.credentials as Required<CredentialSource>, 'isProofValid')
+    await harness.clock.advance(10_000)
+    assert.equal(check.mock.callCount(), 0)
+  })
+
   it('is disconnected in turn, if the key has many clients', async () => {
     harness = new MqttHarness({ connectionsMax: 2000 })
     const proof = new TokenKey('key')
@@ -162,33 +233,25 @@ describe('a user who is removed from the password file', () => {
     )
   })
 
-  it('loses its delayed messages', () => {
-    const policy = policyOf('kept', 'removed')
-    const message = { topic: 't', qos: 1, retain: false } as const
-    const revoked = ['kept', 'removed', 'from-another-source'].filter(username => {
-      const rights = SessionRights.of('c', policy, username, undefined)
-      const publication = {
-        ...message,
-        payload: Buffer.of(),
-        properties: undefined,
-        expiresAtMs: undefined,
-        publisher: 'c',
-        id: undefined,
-      }
-      const publisher = recordPublisher(
-        policy,
-        { source: sources.client, username, rights },
-        't',
-        publication,
+  for (const [kind, fields] of [
+    ['its will', { will: WILL, properties: DELAYED_WILL.properties }],
+    ['its delayed will', DELAYED_WILL],
+  ] as const)
+    it(`loses ${kind} if that happens while the node is down`, async () => {
+      const disk = new Map<string, Uint8Array>()
+      const harness = new MqttHarness({}, undefined, true, disk)
+      harness.broker.setAccess(policyOf('kept', 'removed'))
+      for (const username of ['kept', 'removed', 'from-another-source'])
+        await harness.connect(username, { username, ...fields })
+      const next = new MqttHarness({}, undefined, false, new Map(disk))
+      next.broker.setAccess(policyOf('kept'))
+      await next.restore()
+      next.broker.serve('0.0.0')
+      await next.clock.advance(10_000)
+      assert.equal(next.broker.stats.willsPublished, 2)
+      assert.deepEqual(
+        next.warnings.map(({ fields }) => fields?.['detail']),
+        ['removed: its user was removed'],
       )
-      return revocationCheck(() => policyOf('kept'), {
-        ...message,
-        dueMs: 0,
-        clientId: 'c',
-        username,
-        publisher,
-      })()
     })
-    assert.deepEqual(revoked, ['removed'])
-  })
 })

@@ -83,8 +83,20 @@ export interface QueueMark {
   readonly looks?: readonly QueuePositionSample[]
 }
 
+/** The facts of a login that a later check for revocation needs. It is stored as JSON, so these keys must never change. */
+export interface StoredLogin {
+  /** The `TokenKey.fingerprint` of the key that verified the client's token. */
+  readonly key?: string
+  /** Set if the user was in `auth.passwordFile` or `auth.scram.file`, which keep no record of a deletion. */
+  readonly isFileUser?: true
+  /** The client's `address:port`. Set only if the authorization service decided its publishes. */
+  readonly remote?: string
+  /** The unverified user name of an anonymous client with `remote`. */
+  readonly claimedUsername?: string
+}
+
 /** Who the session's client is, as far as that is known. */
-export type StoredIdentity = Pick<SessionRecord, 'username' | 'grant' | 'stamp'>
+export type StoredIdentity = Pick<SessionRecord, 'username' | 'grant' | 'stamp' | 'login'>
 
 /** A session's durable state, apart from its subscriptions and messages. A field migrates only if `PartWriter` sends it. */
 export interface SessionRecord extends WatermarkRecord {
@@ -111,6 +123,10 @@ export interface SessionRecord extends WatermarkRecord {
   readonly grant?: { readonly username: string; readonly rules: string }
   /** See `IdentityStamps`. Releases up to 0.3.0 ignore this field, and drop it when they rewrite the record. */
   readonly stamp?: string
+  /** The login that left the session's will. Releases up to 0.7.0 ignore this field, and drop it when they rewrite the record. */
+  readonly login?: StoredLogin
+  /** The `suspensionKeyOf` each subscription that the authorization service has denied. Releases up to 0.7.0 treat it like `login`. */
+  readonly suspended?: readonly string[]
   /**
    * How many of the first queued messages may have been sent, if that is more than `MqttOptions.inflightMax`. Releases up to 0.5.0 ignore
    * this field. It does not migrate, because a snapshot marks each sent message.

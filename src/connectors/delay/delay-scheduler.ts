@@ -1,6 +1,9 @@
 /**
  * Runs a delay connector on the node that owns its queue. It consumes every envelope at once, and publishes each message when it is due.
  * An envelope stays in the queue until its message would be acknowledged to a client, so the next owner publishes the rest.
+ *
+ * When a JWT key is withdrawn, the messages of its tokens become dead letters. Those of forged tokens look like all others, so only an
+ * operator can tell a leak from a routine rotation. A redrive is that decision, and exempts a message from the key check.
  */
 import { MinHeap } from '../../../core/collections/min-heap.ts'
 import type { NodeId } from '../../../core/ids.ts'
@@ -14,19 +17,23 @@ import type { Delivery, QueueConsumer } from '../../../core/ports/queues.ts'
 import type { HeldPublisher } from '../../../core/ports/routing.ts'
 import { exceedsShare, type TenantRegistry } from '../../../core/ports/tenants.ts'
 import { queuedBytes, type Publication } from '../../../core/publication.ts'
+import { defaultDeadLettersOf } from '../../../core/queues/dead-letter-queue.ts'
 import { isEnvelopeTopic, type DelayDefinition } from '../../../core/queues/delay-queue.ts'
+import { TokenKey } from '../../../core/token-key.ts'
 import { levelsMatch } from '../../../core/topic.ts'
 import { headerOf, unwrap, type EnvelopeHeader } from '../../mqtt/delayed/envelope.ts'
 import { revocationCheck } from '../../mqtt/delayed/publisher-check.ts'
 import { awaitedBacklogPosition } from '../../mqtt/migration/tail-marks.ts'
 import { lacksSpace } from '../../mqtt/publish-refusals.ts'
+import { findRevocation, isRevocable, type Revocation } from '../../mqtt/session/stored-login.ts'
+import { metadataOf } from '../../queues/partition/message-metadata.ts'
 import type { QueueDispatcher } from '../../queues/partition/queue-dispatcher.ts'
 import { PausedTopics } from './paused-topics.ts'
 import { isDeleted, TenantUsage, type Usage } from './tenant-usage.ts'
 
 /** Messages that are published but not yet accepted. A change of owner can repeat this many. */
 const INFLIGHT_MAX = 1000
-/** Interval for noticing deleted tenants, a change of the cluster time and the end of a suspension. */
+/** Interval for noticing deleted tenants, withdrawn keys, a change of the cluster time and the end of a suspension. */
 const SWEEP_INTERVAL_MS = 1000
 const RETRY_MS = 1000
 /** Covers the rounding of the timeline, on which messages expire. */
@@ -35,6 +42,8 @@ const EXPIRY_MARGIN_MS = 10
 const LOOKUP_LEAD_MS = 2000
 /** Due messages that are examined in one turn, including those that are set aside for a slow subscriber. */
 const DUE_PER_TURN_MAX = 5000
+/** Due messages whose logins are checked together. It equals the number of connections to the authorization service. */
+const LOGIN_CHECKS_MAX = 256
 const DISCARDS_PER_COMMIT_MAX = 2048
 /** How far the messages in memory may exceed the connector's limits. Further ones that could not be refused wait on disk. */
 const EXCESS_MESSAGES_MAX = 100_000
@@ -59,6 +68,10 @@ interface DelayedMessage {
   attemptAtMs: number
   /** Set at the first attempt. */
   isRevoked?: () => boolean
+  /** The result of asking the token keys and the authorization service, which happens when the message is due. */
+  login: 'unchecked' | 'valid' | Revocation
+  /** The key of the publisher's token; undefined after a redrive. */
+  readonly key: TokenKey | undefined
   readonly usage: Usage | undefined
 }
 
@@ -77,8 +90,11 @@ export class DelayScheduler {
   /** The messages that are in flight, or have waited for a retry or a slow subscriber. */
   readonly #overdue = new Set<DelayedMessage>()
   readonly #tenants = new TenantUsage()
+  /** The keys of the waiting messages, by fingerprint. A key stays until it is withdrawn. */
+  readonly #keys = new Map<string, TokenKey>()
   readonly #sweepTimer: Timer
   readonly #dropLog: ThrottledLog
+  readonly #withdrawnLog: ThrottledLog
   /** The messages below this position were stored before this scheduler started. */
   readonly #initialBacklogEnd: number
   #wakeTimer: Timer | undefined
@@ -87,6 +103,8 @@ export class DelayScheduler {
   #failures = 0
   #lastError: SenderStatus['lastError']
   #droppedCount: number
+  /** Nothing is published while logins are being checked, so that the messages keep their order. */
+  #isCheckingLogins = false
   #isStopped = false
 
   constructor(definition: DelayDefinition, dispatcher: QueueDispatcher, ports: DelayPorts) {
@@ -100,6 +118,12 @@ export class DelayScheduler {
       logger.warn(
         'delayed messages were dropped, because the connector is full and they have QoS 0; raise messagesMax or maxBytes, or cancel messages',
         { event: 'delay.dropped', connector, total: this.#droppedCount },
+      ),
+    )
+    this.#withdrawnLog = new ThrottledLog(clock, queue =>
+      logger.warn(
+        "delayed messages became dead letters, because the key of their publishers' tokens is no longer trusted; unless that key has leaked, redrive the queue",
+        { event: 'delay.key-withdrawn', connector: definition.name, queue },
       ),
     )
     this.#consumer = {
@@ -163,7 +187,13 @@ export class DelayScheduler {
     const leftMs = expiresAtMs - this.dispatcher.session.services.timeline.now()
     const leadMs = publisher?.rules === undefined ? 0 : LOOKUP_LEAD_MS
     const attemptAtMs = Math.min(dueMs - leadMs, this.#ports.clock.wallNow() + leftMs + EXPIRY_MARGIN_MS)
-    this.#waiting.add({ delivery, dueMs, attemptAtMs, usage })
+    const fingerprint = publisher?.login?.key
+    const key =
+      fingerprint === undefined || metadataOf(delivery.publication).isRedriven
+        ? undefined
+        : this.#keys.getOrInsert(fingerprint, new TokenKey(fingerprint))
+    const login = isRevocable(publisher?.login) ? 'unchecked' : 'valid'
+    this.#waiting.add({ delivery, dueMs, attemptAtMs, login, key, usage })
     this.#scheduleWake()
   }
 
@@ -193,7 +223,7 @@ export class DelayScheduler {
   #scheduleWake(): void {
     const { clock } = this.#ports
     const atMs = this.#waiting.first?.attemptAtMs ?? Infinity
-    if (atMs >= this.#wakeAtMs || this.#inflight >= INFLIGHT_MAX) return
+    if (atMs >= this.#wakeAtMs || this.#inflight >= INFLIGHT_MAX || this.#isCheckingLogins) return
     this.#wakeTimer?.cancel()
     this.#wakeAtMs = atMs
     this.#wakeTimer = clock.schedule(Math.max(0, Math.min(atMs - clock.wallNow(), SWEEP_INTERVAL_MS)), () => {
@@ -213,15 +243,40 @@ export class DelayScheduler {
   }
 
   #publishDue(): void {
-    if (!this.#ports.mayPublish() || this.#isLoading) return
+    if (!this.#ports.mayPublish() || this.#isLoading || this.#isCheckingLogins) return
     const nowMs = this.#ports.clock.wallNow()
     for (let count = 0; count < DUE_PER_TURN_MAX && this.#inflight < INFLIGHT_MAX; count++) {
       const next = this.#waiting.first
       if (next === undefined || next.attemptAtMs > nowMs) break
+      if (next.login === 'unchecked' && next.attemptAtMs >= next.dueMs) return void this.#checkLogins(nowMs)
       this.#waiting.removeFirst()
       void this.#publish(next)
     }
     this.#scheduleWake()
+  }
+
+  /** Checks the logins of the first due messages. They stay in `#waiting`, where they can be cancelled. */
+  async #checkLogins(nowMs: number): Promise<void> {
+    const first: DelayedMessage[] = []
+    while (first.length < LOGIN_CHECKS_MAX && (this.#waiting.first?.attemptAtMs ?? Infinity) <= nowMs) {
+      first.push(this.#waiting.first as DelayedMessage)
+      this.#waiting.removeFirst()
+    }
+    for (const message of first) this.#waiting.add(message)
+    const due = first.filter(({ login, dueMs }) => login === 'unchecked' && dueMs <= nowMs)
+    this.#isCheckingLogins = true
+    await Promise.all(
+      due.map(async message => (message.login = (await this.#revocationOf(message)) ?? 'valid')),
+    )
+    this.#isCheckingLogins = false
+    if (!this.#isStopped) this.#scheduleWake()
+  }
+
+  #revocationOf({ delivery, key }: DelayedMessage): Promise<Revocation | undefined> {
+    const { clientId, username, publisher: { login, request } = {} } = headerOf(delivery.publication)
+    const policy =
+      key === undefined ? { ...this.#ports.access(), tokenKeys: undefined } : this.#ports.access()
+    return findRevocation(policy, this.#ports.clock, { clientId, username, login, request })
   }
 
   async #publish(message: DelayedMessage): Promise<void> {
@@ -239,7 +294,8 @@ export class DelayScheduler {
       message.attemptAtMs = message.dueMs
       return this.#waiting.add(message)
     }
-    if (isRevoked) return this.#settle(message, 'expired')
+    if (isRevoked || message.login === 'denied-by-service') return this.#settle(message, 'expired')
+    if (message.login === 'key-withdrawn') return this.#settle(message, 'reject')
     this.#overdue.add(message)
     if (this.#paused.setAside(header.topic, message)) return
     this.#inflight++
@@ -259,20 +315,25 @@ export class DelayScheduler {
     this.#waiting.add(message)
   }
 
-  #settle(message: DelayedMessage, outcome: 'done' | 'expired'): void {
+  #settle(message: DelayedMessage, outcome: 'done' | 'expired' | 'reject'): void {
     const { delivery, usage } = message
+    const { name, deadLetters } = this.definition
+    if (outcome === 'reject') this.#withdrawnLog.note(deadLetters ?? defaultDeadLettersOf(name))
     this.#overdue.delete(message)
     if (usage !== undefined) this.#tenants.remove(usage, queuedBytes(delivery.publication))
     this.dispatcher.settle(this.#consumer, delivery, outcome)
   }
 
   /** Resolves to the number of discarded messages once that is stored, or to undefined if the scheduler stops first. */
-  async #discard(matches: (message: DelayedMessage) => boolean): Promise<number | undefined> {
+  async #discard(
+    matches: (message: DelayedMessage) => boolean,
+    outcome: 'expired' | 'reject' = 'expired',
+  ): Promise<number | undefined> {
     const removed = [...this.#waiting.removeWhere(matches), ...this.#paused.removeWhere(matches)]
     for (let start = 0; start < removed.length; start += DISCARDS_PER_COMMIT_MAX) {
       if (this.#isStopped) return undefined
       for (const message of removed.slice(start, start + DISCARDS_PER_COMMIT_MAX))
-        this.#settle(message, 'expired')
+        this.#settle(message, outcome)
       await this.#ports.whenCommitted()
     }
     return removed.length
@@ -288,6 +349,16 @@ export class DelayScheduler {
     const registry = this.#ports.tenants()
     const deleted = new Set([...this.#tenants.values()].filter(tenant => isDeleted(tenant, registry)))
     if (deleted.size > 0) void this.#discard(({ usage }) => usage !== undefined && deleted.has(usage))
+    for (const key of this.#keys.values()) void this.#rejectIfWithdrawn(key)
     this.#scheduleWake()
+  }
+
+  /** Does not wait until the messages are due, so that one redrive after a routine rotation lets them all be published on time. */
+  async #rejectIfWithdrawn(key: TokenKey): Promise<void> {
+    const isWithdrawn = await this.#ports.access().tokenKeys?.isWithdrawn(key.fingerprint)
+    if (isWithdrawn !== true || this.#isStopped || !this.#ports.mayPublish()) return
+    if (this.#keys.get(key.fingerprint) !== key) return
+    this.#keys.delete(key.fingerprint)
+    await this.#discard(message => message.key === key, 'reject')
   }
 }

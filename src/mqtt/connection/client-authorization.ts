@@ -69,6 +69,11 @@ export class ClientAuthorization {
     this.readGate = checksDeliveries ? this.#newReadGate() : undefined
   }
 
+  /** True if the service is not asked about this client. */
+  get isSuperuser(): boolean {
+    return this.#isSuperuser
+  }
+
   /** Returns undefined if the packet must be retried. Reading resumes when the service has answered. */
   mayPublish(topic: string, qos: QoS, retain: boolean): boolean | undefined {
     return (

@@ -25,6 +25,9 @@ export interface DelayRequest {
   readonly prefix: string
 }
 
+/** For each message that the hook has returned, the message that it was given. */
+const beforeHook = new WeakMap<Publication, Publication>()
+
 type DelayServices = Pick<MqttServices, 'access' | 'clock' | 'logger' | 'stats'>
 
 export class DelayedIngress {
@@ -55,8 +58,14 @@ export class DelayedIngress {
     return { topic: target, dueMs, prefix }
   }
 
-  /** Returns the envelopes for a message and the copies that the rules made of it, all of which are due at the same time. */
-  wrap(origin: PublishOrigin, { topic, dueMs }: DelayRequest, output: RuleOutput): RuleOutput | Refusal {
+  /** Returns the envelopes for the `output` that the rules made of `input`, all of which are due at the same time. */
+  wrap(
+    origin: PublishOrigin,
+    { topic, dueMs }: DelayRequest,
+    input: Publication,
+    output: RuleOutput,
+  ): RuleOutput | Refusal {
+    const sent = beforeHook.get(input) ?? { topic, qos: input.qos, retain: input.retain }
     const name = tenantOfTopic(topic) ?? ''
     const record = this.#services.access.policy.rules?.tenants?.active.get(name)
     const tenant = record && { name, createdAtMs: record.createdAtMs ?? 0 }
@@ -64,9 +73,9 @@ export class DelayedIngress {
     const envelopeOf = (message: Publication): Publication | undefined => {
       const { qos, retain } = message
       const header = { dueMs, topic: message.topic, qos, retain, clientId, username, tenant }
-      const publisher = recordPublisher(this.#services.access.policy, origin, topic, message)
-      // A per-client ACL can be too long for the header. The user is then still checked, but not the topic.
-      const short = publisher && { stamp: publisher.stamp, isFileUser: publisher.isFileUser }
+      const publisher = recordPublisher(this.#services.access.policy, origin, topic, message, sent)
+      // A per-client ACL can be too long for the header. The user is then still checked, but the ACLs are not.
+      const short = publisher && { ...publisher, rules: undefined, allowedTopic: undefined }
       return (
         wrap(this.#envelopeTopic, { ...header, publisher }, message) ??
         wrap(this.#envelopeTopic, { ...header, publisher: short }, message)
@@ -115,15 +124,20 @@ export function withTopic(message: Publication, topic: string): Publication {
 /** Returns a hook that shows `hook` the message under TOPIC, and keeps the delay on the message that it returns. */
 export function delayedHook(hook: PublishHook, { topic, prefix }: DelayRequest): Pick<PublishHook, 'call'> {
   const tenant = tenantOfTopic(topic)
-  const withDelay = (verdict: HookVerdict): HookVerdict => {
+  const withDelay = (given: Publication, verdict: HookVerdict): HookVerdict => {
     if (!isPublication(verdict)) return verdict
     const target = tenant === undefined ? verdict.topic : (localTopic(tenant, verdict.topic) ?? '')
-    return withTopic(verdict, prefix + target)
+    const delayed = withTopic(verdict, prefix + target)
+    beforeHook.set(delayed, given)
+    return delayed
   }
   return {
     call(origin, message) {
-      const verdict = hook.call(origin, withTopic(message, topic))
-      return verdict instanceof Promise ? verdict.then(withDelay) : withDelay(verdict)
+      const given = withTopic(message, topic)
+      const verdict = hook.call(origin, given)
+      return verdict instanceof Promise
+        ? verdict.then(late => withDelay(given, late))
+        : withDelay(given, verdict)
     },
   }
 }

@@ -2,9 +2,11 @@
  * A delayed message travels to its queue, and waits there, in an *envelope*: a publication with the queue's topic, the message's payload
  * and expiry, and a header. The header is JSON in a user property that precedes the message's own properties.
  */
+import type { StoredLogin } from '../../../core/ports/storage/session-journal.ts'
 import type { Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { isTooLong } from '../../../core/topic.ts'
+import type { PublishRequest } from '../session/stored-login.ts'
 import { encodeUserProperty } from '../wire/properties.ts'
 import { asBuffer } from '../wire/utf8.ts'
 
@@ -30,7 +32,9 @@ export interface PublisherRecord {
   readonly stamp?: string | undefined
   /** The topic that the ACL allowed. A rule's copy has the topic of its original here. */
   readonly allowedTopic?: string | undefined
-  readonly isFileUser?: true | undefined
+  readonly login?: StoredLogin | undefined
+  /** The publish that the authorization service allowed, before a hook or rule changed it. */
+  readonly request?: PublishRequest | undefined
 }
 
 const PROPERTY = 'grapevine-delayed'

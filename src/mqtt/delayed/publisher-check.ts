@@ -2,25 +2,33 @@
 import type { AccessPolicy } from '../../../core/ports/access-policy.ts'
 import type { Publication } from '../../../core/publication.ts'
 import type { PublishOrigin } from '../publish-origin.ts'
-import { isFileUser, isRemovedFileUser } from '../session/removed-users.ts'
+import { isRemovedFileUser, loginOf, type PublishRequest } from '../session/stored-login.ts'
 import type { EnvelopeHeader, PublisherRecord } from './envelope.ts'
 
-/** `topic` is TOPIC in `$delayed/N/TOPIC`. Returns undefined for a publisher that is not subject to access control. */
+/**
+ * `topic` is TOPIC in `$delayed/N/TOPIC` after the hook, and `sent` is the message before it. Returns undefined for a publisher that is
+ * not subject to access control.
+ */
 export function recordPublisher(
   policy: AccessPolicy,
-  { rights, username }: PublishOrigin,
+  origin: PublishOrigin,
   topic: string,
   message: Publication,
+  sent: PublishRequest,
 ): PublisherRecord | undefined {
-  const { grant, stamp, username: known } = rights?.record?.() ?? {}
-  if (grant === undefined && known === undefined) return undefined
+  const { rights } = origin
+  const login = origin.remote === undefined ? origin.login : loginOf(origin, policy)
+  const { grant, stamp, username } = rights?.record?.() ?? {}
+  if ((grant ?? username ?? login) === undefined) return undefined
   // A hook or rule may have given the message a topic or QoS that the ACL never allowed.
   const isAllowed = rights?.mayWrite(topic, message.qos, message.retain) === true
   return {
     rules: grant?.rules,
     stamp,
     allowedTopic: isAllowed ? topic : undefined,
-    isFileUser: isFileUser(policy, username) || undefined,
+    login,
+    request:
+      login?.remote === undefined ? undefined : { topic: sent.topic, qos: sent.qos, retain: sent.retain },
   }
 }
 
@@ -30,13 +38,13 @@ export function recordPublisher(
  */
 export function revocationCheck(policyNow: () => AccessPolicy, header: EnvelopeHeader): () => boolean {
   const { clientId, username, qos, retain, publisher = {} } = header
-  const { rules: stored, stamp, allowedTopic, isFileUser: wasFileUser } = publisher
+  const { rules: stored, stamp, allowedTopic, login } = publisher
   const client = { clientId, username, stamp }
   const own = stored === undefined || stored === 'any' ? stored : policyNow().rules?.restoreAcl(stored)
   const isAclKnown = stored === undefined || own !== undefined
   return () => {
     const policy = policyNow()
-    if (wasFileUser === true && isRemovedFileUser(policy, username)) return true
+    if (isRemovedFileUser(policy, username, login)) return true
     if (policy.rules?.users?.faultOf(client, own) === 'disabled') return true
     if (allowedTopic === undefined || !isAclKnown) return false
     return policy.rules?.rightsOf(client, own)?.mayWrite(allowedTopic, qos, retain) === false

@@ -24,6 +24,7 @@ import type { SinkAction } from '../wire/packet-framer.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
 import type { ConnectionServices } from '../connection/connection-services.ts'
 import { enterNamespace } from '../tenants/tenant-connect.ts'
+import { loginOf } from '../session/stored-login.ts'
 import type { Connection } from './connection.ts'
 
 type Request = ConnectRequest & { readonly connection: Connection }
@@ -139,7 +140,8 @@ export function handleConnect(
     if (linkFault !== undefined) return refuse(linkFault.reasonCode, linkFault.detail)
     const countFault = services.connectLimits.admit(connection, admitted.clientId)
     if (countFault !== undefined) return refuse(countFault.reasonCode, countFault.detail)
-    return connect(checked)
+    const login = checked.will && loginOf(connection, services.access.policy)
+    return connect(checked.will && login ? { ...checked, will: { ...checked.will, login } } : checked)
   }
   const certificateFault = connection.stream.certificate?.fault
   if (certificateFault !== undefined)
@@ -165,10 +167,7 @@ export function handleConnect(
 
 const BANNED = 'an operator has banned the client, its user or its address'
 
-/**
- * The service is not asked again when the will is due. The cluster may have a delay connector by then, so for `$delayed/N/TOPIC`,
- * TOPIC must be allowed in any case.
- */
+/** The cluster may have a delay connector by the time the will is due, so for `$delayed/N/TOPIC`, TOPIC must be allowed in any case. */
 async function authorizeWill(
   connection: Connection,
   authorization: ClientAuthorization,

@@ -86,7 +86,7 @@ export function handleSubscribe(connection: Connection, packet: SubscribePacket)
     if (barrier === undefined) return reason.implementationSpecificError
     if (i >= limits.filtersPerSubscribeMax) return overQuota(connection, session)
     if (decisions?.[i] === false) return deny(connection, session, requested.topic)
-    session.setSuspended(requested.topic, false)
+    if (session.setSuspended(requested.topic, false)) session.saveRecord()
     const granted = grantSubscription(connection, session, requested, subscriptionIdentifier)
     if (typeof granted === 'number') return granted
     // Queue subscriptions need no routes, so they do not wait for the barrier.

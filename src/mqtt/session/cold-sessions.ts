@@ -165,8 +165,8 @@ export class ColdSessions {
   }
 }
 
-/** True for a client's session without messages, a will or a migration in progress. */
+/** True for a client's session without messages, a will, a suspended subscription or a migration in progress. */
 function hasOnlySubscriptions({ session, queue, rest, received, known, will }: StoredSession): boolean {
-  if (queue.length + received.length + known.length > 0) return false
+  if (queue.length + received.length + known.length > 0 || session.suspended !== undefined) return false
   return (rest ?? will ?? session.departure ?? session.tails ?? queueNameOf(session.clientId)) === undefined
 }

@@ -1,7 +1,7 @@
 /** Applies changed users and ACLs to the node's sessions, wills and connections. */
 import { pause } from '../../../core/backoff.ts'
 import { runSlice } from '../../../core/collections/run-slice.ts'
-import type { AccessPolicy, UserListener, UsersChange } from '../../../core/ports/access-policy.ts'
+import type { UserListener, UsersChange } from '../../../core/ports/access-policy.ts'
 import { TokenKey } from '../../../core/token-key.ts'
 import type { ClientConnection } from '../connection/client-connection.ts'
 import { isStillAuthenticated, userFaultOf } from '../connection/credential-check.ts'
@@ -10,9 +10,9 @@ import type { PublishIngress } from '../publish-ingress.ts'
 import { sources } from '../publish-origin.ts'
 import { reason } from '../reason-codes.ts'
 import { sendPendingRetained } from '../subscribing/auto-subscribe.ts'
-import { isFileUser, isRemovedFileUser } from './removed-users.ts'
 import { ServiceRechecks } from './service-rechecks.ts'
 import type { Session } from './session.ts'
+import { isRemovedFileUser } from './stored-login.ts'
 import { PublishThrottle } from '../connection/publish-throttle.ts'
 import type { SessionComponents } from './session-components.ts'
 
@@ -38,14 +38,16 @@ const SLICE_MS = 10
 const SESSIONS_PER_SWEEP = 5000
 /** One key can have signed the tokens of a whole fleet, which would otherwise ask its issuer for new ones all at once. */
 const KEY_DISCONNECTS_PER_SECOND = 1000
+/** The key revision of a node without `auth.jwt`. */
+const NO_KEYS = 'none'
 
 export class Reauthorization implements UserListener {
   readonly #services: Services
   readonly #components: Components
   readonly #unwatch: (() => void) | undefined
   readonly #serviceRechecks: ServiceRechecks
-  /** The policy that the last `all` applied. */
-  #applied: AccessPolicy
+  /** The `TrustedKeys.revision` that has been applied to all connections; undefined while some wait to be disconnected. */
+  #keyRevision: string | undefined = NO_KEYS
   #pending: PendingChanges | undefined
   #lastScan: Promise<void> = Promise.resolve()
   #nextScanMs = -Infinity
@@ -55,7 +57,6 @@ export class Reauthorization implements UserListener {
     this.#services = services
     this.#components = components
     this.#unwatch = services.access.policy.rules?.users?.watch(this)
-    this.#applied = services.access.policy
     this.#serviceRechecks = new ServiceRechecks(services.clock, {
       connections: components.connections,
       onSubscriptionsChanged: session => this.#reassign(session),
@@ -75,8 +76,9 @@ export class Reauthorization implements UserListener {
 
   /** Applies the changes that come without notice: those of a key set, and of the authorization service. Call every second. */
   poll(): void {
-    this.#disconnectUntrusted()
-    if (this.#services.access.policy.authorizer !== undefined) this.#serviceRechecks.tick()
+    const { tokenKeys, authorizer } = this.#services.access.policy
+    if ((tokenKeys?.revision() ?? NO_KEYS) !== this.#keyRevision) this.#disconnectUntrusted()
+    if (authorizer !== undefined) this.#serviceRechecks.tick()
   }
 
   onUsersChanged({ changed, deleted }: UsersChange): Promise<void> {
@@ -213,12 +215,14 @@ export class Reauthorization implements UserListener {
         trusted.add(key)
         continue
       }
-      // Whoever holds a leaked key could have written the will.
+      // The will is discarded, because the key may have leaked and the token may be forged.
       connection.disconnect(reason.notAuthorized, 'the key of the token is no longer trusted', {
         withWill: false,
       })
       if (++count === KEY_DISCONNECTS_PER_SECOND) break
     }
+    const isDone = count < KEY_DISCONNECTS_PER_SECOND
+    this.#keyRevision = isDone ? (this.#services.access.policy.tokenKeys?.revision() ?? NO_KEYS) : undefined
     return count
   }
 
@@ -226,11 +230,8 @@ export class Reauthorization implements UserListener {
     const { policy } = this.#services.access
     for (const session of this.#components.held.loaded.values()) {
       if (session.will === undefined || session.departure !== undefined) continue
-      const { username } = session.rights
-      if (isFileUser(this.#applied, username) && isRemovedFileUser(policy, username))
-        this.#discardWill(session)
+      if (isRemovedFileUser(policy, session.rights.username, session.will.login)) this.#discardWill(session)
     }
-    this.#applied = policy
   }
 
   #discardWill(session: Session): void {

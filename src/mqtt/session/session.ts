@@ -10,7 +10,7 @@ import type { Grant, IdentityStamps } from '../../../core/ports/access-policy.ts
 import type { LocalDelivery, LocalSubscription } from '../../../core/ports/routing.ts'
 import type { SessionRecord, StoredSession, TailMark } from '../../../core/ports/storage/session-journal.ts'
 import { varintBytes } from '../../../core/publication.ts'
-import { aclTopicOf, isQueueFilter, parseQueueFilter } from '../../../core/queues/queue-names.ts'
+import { isQueueFilter } from '../../../core/queues/queue-names.ts'
 import { topicMatches } from '../../../core/topic.ts'
 import { isLinkTopic } from '../bridges/link-protocol.ts'
 import { ClientPublications } from '../connection/client-publications.ts'
@@ -20,6 +20,7 @@ import { hasHistory, SessionHistory } from '../migration/session-history.ts'
 import { hasWindowSpace } from './inflight-windows.ts'
 import { SessionRights } from './session-rights.ts'
 import { SessionSubscriptions } from './session-subscriptions.ts'
+import { decidedFilterOf, suspensionKeyOf } from './suspension-keys.ts'
 import { heldFrom } from '../migration/tail-marks.ts'
 import { ANY_PACKET_BYTES } from '../wire/packet-types.ts'
 import type { Will } from '../wills/will.ts'
@@ -51,7 +52,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
   #rights = SessionRights.unidentified
   /** The subscriptions that SUBSCRIBE would now refuse, if any. They deliver nothing until the rights allow them again. */
   #refused: ReadonlyMap<string, LocalSubscription> | undefined
-  /** The `suspensionKeyOf` each subscription that the authorization service has denied since. It is neither stored nor migrated. */
+  /** See `SessionRecord.suspended`. */
   #suspended: Set<string> | undefined
   /** The durable-queue messages that the client holds; undefined until it consumes from a queue. */
   queueDeliveries: QueueDeliveries | undefined
@@ -133,13 +134,21 @@ export class Session extends SessionDelivery implements LocalDelivery {
     return timeline.wallAt(this.disconnectedAtMs) < earliestMs && earliestMs <= clock.wallNow()
   }
 
-  /** Records the authorization service's decision about a subscription, given as subscribed. Returns true if that is a change. */
+  /** Records the authorization service's decision about a subscription, given as subscribed. If this returns true, call `saveRecord`. */
   setSuspended(text: string, isSuspended: boolean): boolean {
     if (isSuspended === this.isSuspended(text)) return false
     if (isSuspended) (this.#suspended ??= new Set()).add(suspensionKeyOf(text))
     else this.#suspended?.delete(suspensionKeyOf(text))
     this.#reviewSubscriptions()
     return true
+  }
+
+  /** Resumes the subscriptions that the authorization service has denied. */
+  endSuspensions(): void {
+    if (this.#suspended === undefined) return
+    this.#suspended = undefined
+    this.#reviewSubscriptions()
+    this.saveRecord()
   }
 
   isSuspended(text: string): boolean {
@@ -160,11 +169,11 @@ export class Session extends SessionDelivery implements LocalDelivery {
     const refused = candidates.flatMap(([text, subscription]): [string, LocalSubscription][] => {
       const { filter, group } = subscription
       if (isQueueFilter(text))
-        return this.isSuspended(text) ? [[text, { ...subscription, filter: suspensionKeyOf(text) }]] : []
+        return this.isSuspended(text) ? [[text, { ...subscription, filter: decidedFilterOf(text) }]] : []
       return this.isSuspended(text) || !rights.maySubscribe(filter, group) ? [[text, subscription]] : []
     })
-    if (this.#suspended !== undefined)
-      this.#suspended = this.#suspended.intersection(new Set(refused.map(([text]) => suspensionKeyOf(text))))
+    const suspended = this.#suspended?.intersection(new Set(refused.map(([text]) => suspensionKeyOf(text))))
+    this.#suspended = suspended?.size === 0 ? undefined : suspended
     if (refused.length === 0 && this.#refused === undefined) return
     this.#refused = refused.length === 0 ? undefined : new Map(refused)
     this.reauthorizeBelow = this.existingQueue?.nextPosition ?? 0
@@ -313,6 +322,8 @@ export class Session extends SessionDelivery implements LocalDelivery {
       disconnectedAtMs: this.disconnectedAtMs,
       ...(this.isUnannounced && { isUnannounced: true }),
       ...this.rights.record(),
+      ...(this.will?.login && { login: this.will.login }),
+      ...(this.#suspended && { suspended: [...this.#suspended] }),
       ...(this.disconnectedAtMs !== undefined &&
         this.isClient && { unsentFrom: this.queuedCount === 0 ? 0 : this.queue.unsentFrom }),
       ...(this.#inflightWindow > this.services.options.inflightMax && {
@@ -337,7 +348,8 @@ export class Session extends SessionDelivery implements LocalDelivery {
     this.disconnectedAtMs = disconnectedAtMs
     this.departure = departure
     if (hasHistory(stored.session)) this.history.restore(stored.session)
-    this.will = stored.will
+    const { login } = stored.session
+    this.will = stored.will && login ? { ...stored.will, login } : stored.will
     if (departure?.isWithdrawn !== true) {
       if (stored.subscriptionList === undefined) this.subscriptions.restore(stored.subscriptions)
       else this.subscriptions.restoreList(stored.subscriptionList)
@@ -383,6 +395,9 @@ export class Session extends SessionDelivery implements LocalDelivery {
         this.#wasOfflineAt(atMs),
       ),
     )
+    if (stored.session.suspended === undefined) return
+    this.#suspended = new Set(stored.session.suspended)
+    this.#reviewSubscriptions()
   }
 
   /** Returns the messages that go to other shared-subscription members if the session ends now. Call it after `detach`. */
@@ -446,12 +461,6 @@ export class Session extends SessionDelivery implements LocalDelivery {
     if (this.attachedClient !== undefined || !this.isJournaled || !this.isClient) return false
     return (this.departure ?? this.arrival) === undefined && this.tails.length === 0
   }
-}
-
-/** The subscriptions to one queue share their decision. */
-function suspensionKeyOf(text: string): string {
-  const queue = parseQueueFilter(text)
-  return queue ? aclTopicOf(queue.name) : text
 }
 
 const NO_TAILS: readonly TailMark[] = []

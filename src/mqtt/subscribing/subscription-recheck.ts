@@ -22,6 +22,8 @@ export function subscribeRequestOf(text: string, qos: QoS): TopicRequest {
 
 /** Returns undefined if there is nothing to ask. Otherwise CONNACK must wait, so that the backlog of a denied subscription is not sent. */
 export function recheckResumed(connection: ClaimingConnection, session: Session): Promise<void> | undefined {
+  // Without a service, nothing else would end a stored denial.
+  if (connection.authorization === undefined) session.endSuspensions()
   if (connection.authorization === undefined || session.subscriptions.size === 0) return undefined
   return within(connection.services.clock, RESUME_WAIT_MS, recheckSubscriptions(connection, session))
 }
@@ -50,7 +52,10 @@ export async function recheckSubscriptions(
     )
     for (const [text, answer] of changed)
       if (answer === false) connection.services.refused.deniedByService(connection, text)
-    if (changed.length > 0) onChanged?.()
+    if (changed.length > 0) {
+      session.saveRecord()
+      onChanged?.()
+    }
     if (answers.some(([, answer]) => typeof answer !== 'boolean')) return
   }
 }

@@ -4,17 +4,25 @@ import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
 import type { WillRecord } from '../../../core/ports/storage/session-journal.ts'
 import type { Publication } from '../../../core/publication.ts'
 import type { EndBounds, LateWill } from '../../../core/retained/late-will.ts'
+import { delayTargetOf } from '../delayed/delayed-ingress.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { OwnPublications } from '../own-publications.ts'
 import { sources } from '../publish-origin.ts'
 import { isObsolete } from '../retained/late-wills.ts'
 import type { RetainedMessages } from '../retained/retained-messages.ts'
 import { SessionRights } from '../session/session-rights.ts'
+import { findRevocation, isRemovedFileUser, isRevocable } from '../session/stored-login.ts'
 import type { Will } from './will.ts'
 import { loggedName } from '../client-warning.ts'
 
 /** A will has no publisher that a slow subscriber could pause. */
 const IGNORED = { hold: () => undefined, releaseHold: () => undefined }
+
+const REFUSALS = {
+  'user-removed': 'its user was removed',
+  'key-withdrawn': 'the key of its token is no longer trusted',
+  'denied-by-service': 'the authorization service denies it',
+}
 
 export interface PublisherServices extends Pick<
   MqttServices,
@@ -37,19 +45,27 @@ export class WillPublisher {
 
   /** Resolves when a client's message would be acknowledged. `ended` is undefined if the will has only just become due. */
   async publish(will: Will, rights: SessionRights, ended: EndBounds | undefined): Promise<void> {
-    const { publications, retained, stats } = this.#services
+    const { publications, retained, stats, access, clock } = this.#services
     const message = this.#messageOf(will)
+    const { publisher: clientId, topic, qos, retain } = message
+    const { login } = will
+    const username = rights.username || undefined
+    if (isRemovedFileUser(access.policy, username, login))
+      return this.#noteRefusal(clientId, REFUSALS['user-removed'])
+    if (isRevocable(login) && this.#mayHaveWaited(will)) {
+      const request = { topic: delayTargetOf(topic) ?? topic, qos, retain }
+      const revocation = await findRevocation(access.policy, clock, { clientId, username, login, request })
+      if (revocation !== undefined) return this.#noteRefusal(clientId, REFUSALS[revocation])
+    }
     const late = ended && (await this.#lateWillOf(message, ended))
-    if (late !== undefined && message.retain && isObsolete(retained, message, late)) {
+    if (late !== undefined && retain && isObsolete(retained, message, late)) {
       stats.willsSuperseded++
       return
     }
-    const clientId = message.publisher
-    const username = rights.username || undefined
-    const origin = { source: sources.will, clientId, username, rights, late, backpressure: IGNORED }
+    const origin = { source: sources.will, clientId, username, rights, login, late, backpressure: IGNORED }
     await publications.publishAndWait(message, origin, refusal => {
       if (refusal === undefined) stats.willsPublished++
-      else this.#refused.note(`${loggedName(clientId)}: ${refusal.detail}`)
+      else this.#noteRefusal(clientId, refusal.detail)
     })
   }
 
@@ -57,7 +73,20 @@ export class WillPublisher {
   publishStored(will: WillRecord, aliveAtMs: number, deadAtMs: number): Promise<void> {
     const { policy } = this.#services.access
     const rights = SessionRights.restore(will.publication.publisher, policy, will.identity ?? {})
-    return this.publish(will, rights, { earliest: timeOfWallMs(aliveAtMs), latest: timeOfWallMs(deadAtMs) })
+    const ended = { earliest: timeOfWallMs(aliveAtMs), latest: timeOfWallMs(deadAtMs) }
+    return this.publish({ ...will, login: will.identity?.login }, rights, ended)
+  }
+
+  /** False if the will's connection has only just ended on this node. `Reauthorization` has checked the will until then. */
+  #mayHaveWaited({ delaySeconds, wasDelayed, publication }: Will): boolean {
+    const { incarnation } = this.#services.retained
+    return (
+      delaySeconds > 0 || wasDelayed === true || (publication.id?.incarnation ?? incarnation) !== incarnation
+    )
+  }
+
+  #noteRefusal(clientId: string, detail: string): void {
+    this.#refused.note(`${loggedName(clientId)}: ${detail}`)
   }
 
   async #lateWillOf({ topic, retain, id }: Publication, ended: EndBounds): Promise<LateWill> {

@@ -107,8 +107,11 @@ export class Wills {
   /** Sets the will of a new connection, which cancels a delayed one [MQTT-3.1.3-9]. The client id must have no unsettled will. */
   arm(session: Session, will: Will | undefined): void {
     if (will === undefined && session.will === undefined) return
+    const hadLogin = session.will?.login !== undefined
     this.#leaveState(session)
     this.#save(session, will && this.#withLeftOut(session, will))
+    // The record has the will's login. It also replaces that of an earlier will.
+    if (will?.login !== undefined || hadLogin) session.saveRecord()
     this.store(session)
     this.noteServing()
     this.#pause?.connectedSince.add(session)
@@ -131,7 +134,8 @@ export class Wills {
       // After a crash the will must stay due and keep its time, because the next incarnation knows only when this one ended.
       const isDated = event === 'lost' && this.#lastServed.needsClusterTime !== true
       const lostAtMs = will.lostAtMs ?? (isDated ? wallMsOf(this.#lastServed.earliest) : undefined)
-      if (leftMs > 0 || isDated) this.#save(session, { ...will, delaySeconds: 0, lostAtMs })
+      const wasDelayed = will.delaySeconds > 0
+      if (leftMs > 0 || isDated) this.#save(session, { ...will, delaySeconds: 0, wasDelayed, lostAtMs })
       this.#enqueue(session, event)
     } else if (next === 'unconfirmed') {
       this.#unconfirmed.add(session)
@@ -166,7 +170,9 @@ export class Wills {
 
   /** Returns the will as the coordination store keeps it. */
   recordOf(will: Will, rights: SessionRights): WillRecord {
-    const identity = rights.record()
+    const known = rights.record()
+    const anonymous = known.grant === undefined ? { username: '' } : undefined
+    const identity = will.login === undefined ? known : { ...anonymous, ...known, login: will.login }
     const isKnown = (identity.grant ?? identity).username !== undefined
     return isKnown ? { ...willRecord(will), identity } : willRecord(will)
   }

@@ -7,6 +7,7 @@ import { clientIdBinding } from '../../auth/client-id-binding.ts'
 import { directoryCredentials } from '../../auth/directory/directory-credentials.ts'
 import { loadHttpAuthorizer } from '../../auth/http-authorizer.ts'
 import { loadHttpCredentials } from '../../auth/http-credentials.ts'
+import type { JwtCredentials } from '../../auth/jwt-credentials.ts'
 import { loadAcl } from '../../auth/load-acl.ts'
 import { orderedSources } from '../../auth/ordered-sources.ts'
 import { loadPasswords } from '../../auth/password-file.ts'
@@ -48,8 +49,9 @@ export async function loadAccess(
   if (auth.http.authorize.url !== undefined) digest.update('auth.http.authorize')
   const methods: AuthenticationMethod[] = []
   const rules: RuleSource[] = []
+  const tokens = await loadTokens(auth, ports, stores)
   const sources: Partial<Record<CredentialSourceName, CredentialSource | undefined>> = {
-    jwt: await loadTokens(auth, ports, stores),
+    jwt: tokens,
     directory: auth.directory ? directoryCredentials(stores.cache, stores.verifier) : undefined,
     postgres: stores.postgres,
     http: await loadHttpCredentials(auth, ports),
@@ -109,6 +111,7 @@ export async function loadAccess(
     methods,
     ...(credentials && { credentials }),
     entries,
+    tokenKeys: tokens?.keys,
     rules: stores.rulesWith(rules),
     authorizer: await loadHttpAuthorizer(auth, ports),
     ...(auth.bindClientIds && hasUsers && clientIdBinding(lists)),
@@ -171,7 +174,7 @@ async function loadTokens(
   auth: NodeConfig['auth'],
   ports: BasePorts,
   { tokenKeys }: UserStores,
-): Promise<CredentialSource | undefined> {
+): Promise<JwtCredentials | undefined> {
   const { secretFile, publicKeyFile, jwks } = auth.jwt
   if ((secretFile ?? publicKeyFile ?? jwks) === undefined) return undefined
   const { loadJwtCredentials } = await import('../../auth/jwt-credentials.ts')

@@ -3,6 +3,8 @@ import { mock } from 'node:test'
 import { ClientAcl } from '../../../src/auth/client-acl.ts'
 import { ClientRules } from '../../../src/auth/client-rules.ts'
 import type { AccessPolicy, Grant } from '../../../core/ports/access-policy.ts'
+import type { AuthorizationAnswer } from '../../../core/ports/topic-authorizer.ts'
+import { TokenKey } from '../../../core/token-key.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { MigrationCluster, textsOf, type MigrationNode } from '../../support/migration-cluster.ts'
 import type { MemoryClient } from '../support/memory-stream.ts'
@@ -117,6 +119,75 @@ describe('the ACL of an offline session', () => {
       assert.deepEqual(queuedTopics(c), readable)
     })
   }
+
+  describe('includes a denial by the authorization service', () => {
+    let answer: AuthorizationAnswer
+    const withService = (): AccessPolicy => ({
+      ...policy('reader'),
+      authorizer: { cacheMs: 1000, authorize: () => Promise.resolve(answer) },
+    })
+
+    beforeEach(async () => {
+      answer = true
+      for (const node of [a, b]) node.broker.setAccess(withService())
+      const client = await connect(a, 'x', 'reader')
+      client.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'secret/#', qos: 1 }] })
+      await cluster.advance(100)
+      answer = false
+      await cluster.advance(3000)
+      answer = { fault: 'the service is down' }
+    })
+
+    async function receivedOn(node: MigrationNode): Promise<string[]> {
+      await publishSecrets(node, ['offline'])
+      const client = await connect(node, 'x', 'reader')
+      await publishSecrets(node, ['connected'])
+      return textsOf(client)
+    }
+
+    async function restart(access: AccessPolicy): Promise<void> {
+      await cluster.kill(a)
+      a = await cluster.restart(a)
+      a.broker.setAccess(access)
+    }
+
+    it('after a crash while the service is down', async () => {
+      await restart(withService())
+      assert.deepEqual(await receivedOn(a), [])
+    })
+
+    it('after a migration while the service is down', async () => {
+      assert.deepEqual(await receivedOn(b), [])
+    })
+
+    it('until the service allows the subscription again', async () => {
+      await restart(withService())
+      answer = true
+      assert.deepEqual(await receivedOn(a), ['connected'])
+    })
+
+    it('until the client connects to a node without the service', async () => {
+      await restart(policy('reader'))
+      assert.deepEqual(await receivedOn(a), ['connected'])
+    })
+  })
+
+  it('includes the key of the token that left its will, after a migration', async () => {
+    const proof = new TokenKey('leaked')
+    a.broker.setAccess({
+      credentials: {
+        check: (_, done) => done({ type: 'allowed', username: undefined, grant: { proof } }),
+        isProofValid: () => true,
+      },
+    })
+    const client = a.dial('x', {
+      will: { topic: 'will', payload: 'x', properties: { willDelayInterval: 600 } },
+    })
+    await cluster.advance(200)
+    client.vanish()
+    await migrate(a, b)
+    assert.deepEqual(b.broker.sessions.held.get('x')?.will?.login, { key: 'leaked' })
+  })
 
   it('keeps a migrated member from taking the messages of its group that it may not read', async () => {
     await subscribeAndLeave(a, 'x', 'guest', GROUP)
