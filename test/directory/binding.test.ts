@@ -100,6 +100,15 @@ describe('auth.bindClientIds', function () {
     await until(async () => (await loginCode(a, 'ann')) === 0)
   })
 
+  it("refuses another user's Clean Start while the session's node is down", async () => {
+    const [a, b] = await Promise.all([join('a'), join('b')])
+    await leaveSession(a, 'ann', '#')
+    await a.stop()
+    assert.equal(await loginCode(b, 'bob', AS_ANN), 0x85)
+    await join('a')
+    await resume(b, 'ann')
+  })
+
   it('keeps an unbound session for its listed user, also through drains', async () => {
     const [a, b] = await Promise.all([join('a', { bindClientIds: false }), join('b')])
     await leaveSession(a, 'ann', '#')
