@@ -181,4 +181,6 @@ export interface AccessPolicy {
   readonly userTag?: (username: string) => string
   /** Whether a file, the directory or PostgreSQL lists the user. `unknown`: PostgreSQL has yet to answer. */
   readonly userStatus?: (username: string) => 'listed' | 'absent' | 'unknown'
+  /** True if a file or PostgreSQL has users. An absent user may then have been deleted there. */
+  readonly hasUserLists?: boolean
 }

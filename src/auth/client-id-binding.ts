@@ -16,12 +16,13 @@ export function clientIdBinding({
   logins,
   directory,
   rows,
-}: UserLists): Required<Pick<AccessPolicy, 'userTag' | 'userStatus'>> {
+}: UserLists): Required<Pick<AccessPolicy, 'userTag' | 'userStatus' | 'hasUserLists'>> {
   const files = [...logins.values()]
   // The directory's users get no mark. Their deletion ends their sessions, whereas the loss of the directory must not.
   const isMarked = (name: string): boolean =>
     files.some(users => users.has(name)) || rows?.get(name)?.user !== undefined
   return {
+    hasUserLists: files.length > 0 || rows !== undefined,
     userTag: name => (isMarked(name) ? userTag(name) + LISTED_MARK : userTag(name)),
     userStatus(name) {
       if (isMarked(name) || directory?.get('users', name) !== undefined) return 'listed'

@@ -126,6 +126,8 @@ describe('a rolling upgrade from release 0.7.0 @soak', function () {
         for (const at of [...NODE_IDS, ...NODE_IDS])
           assert.equal(await visit(at, 'active'), true, `on ${at}, after upgrading ${id}`)
       }
+      for (const at of NODE_IDS)
+        assert.equal(await visit(at, 'active', 'dormant'), 0x85, 'before its next login')
       assert.equal(await visit('b', 'dormant'), true)
       for (const at of NODE_IDS) {
         assert.equal(await visit(at, 'active', 'dormant'), 0x85)

@@ -5,7 +5,17 @@ import { runCli } from '../cli/run-cli.ts'
 import { hashPassword } from '../../src/auth/password-hash.ts'
 import { inProcessNodes, type StartedNode } from '../data-tools/in-process-nodes.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
-import { api, attempt, leaveSession, login, loginCode, mayPublish, PASSWORD, PERSISTENT } from './support.ts'
+import {
+  allow,
+  api,
+  attempt,
+  leaveSession,
+  login,
+  loginCode,
+  mayPublish,
+  PASSWORD,
+  PERSISTENT,
+} from './support.ts'
 import { until } from '../support/polling.ts'
 
 describe('auth.bindClientIds', function () {
@@ -15,7 +25,7 @@ describe('auth.bindClientIds', function () {
   let etcd: PrivateEtcd
   let logins = 0
   const SECRET = 'the secret that signs the tokens of this test'
-  const join = (id: string, auth: { bindClientIds?: boolean } = {}) =>
+  const join = (id: string, auth: { bindClientIds?: boolean; passwordFile?: undefined } = {}) =>
     start(
       configOf(id, {
         etcd: etcd.url,
@@ -38,8 +48,13 @@ describe('auth.bindClientIds', function () {
     )
   }
 
-  async function token(sub: string): Promise<{ username: string; password: Buffer }> {
-    const text = await new SignJWT({ sub }).setProtectedHeader({ alg: 'HS256' }).sign(Buffer.from(SECRET))
+  async function token(
+    sub: string | undefined,
+    claims = {},
+  ): Promise<{ username: string; password: Buffer }> {
+    const text = await new SignJWT({ ...(sub !== undefined && { sub }), ...claims })
+      .setProtectedHeader({ alg: 'HS256' })
+      .sign(Buffer.from(SECRET))
     return { username: `claimed-${++logins}`, password: Buffer.from(text) }
   }
 
@@ -132,6 +147,57 @@ describe('auth.bindClientIds', function () {
     await resume(b, '', await token('ann-4'))
     for (const node of [a, b])
       assert.equal(await loginCode(node, '', { ...AS_ANN, ...(await token('eve')) }), 0x85)
+  })
+
+  describe('an unbound session of a token', () => {
+    const TOKENS_ONLY = { passwordFile: undefined }
+
+    /** Leaves the session `ann` with one queued message for each of two subscriptions, and starts two nodes that bind. */
+    async function upgrade(sub: string, auth = {}): Promise<[StartedNode, StartedNode]> {
+      const old = await join('a', { ...auth, bindClientIds: false })
+      const client = await login(old, '', { ...AS_ANN, ...PERSISTENT, ...(await token(sub)) })
+      const shop = await login(old, '', { clientId: 'shop' })
+      for (const topic of ['orders', 'news']) await client.subscribe(topic, { qos: 1 })
+      await client.disconnect()
+      for (const topic of ['orders', 'news']) await mayPublish(shop, topic)
+      await old.stop()
+      return Promise.all([join('a', auth), join('b', auth)])
+    }
+
+    async function assertIntact(node: StartedNode, sub: string): Promise<void> {
+      const client = await login(node, '', { ...AS_ANN, ...PERSISTENT, ...(await token(sub)) })
+      for (const topic of ['orders', 'news']) assert.equal((await client.take('publish')).topic, topic)
+    }
+
+    it('is refused to other users if the client id contains its user name', async () => {
+      const [a, b] = await upgrade('an', TOKENS_ONLY)
+      for (const node of [a, b])
+        for (const kind of [{}, PERSISTENT])
+          assert.equal(await loginCode(node, '', { ...AS_ANN, ...kind, ...(await token('eve')) }), 0x85)
+      await assertIntact(b, 'an')
+    })
+
+    it('is refused to an anonymous client', async () => {
+      const [a, b] = await upgrade('device', TOKENS_ONLY)
+      for (const node of [a, b]) assert.equal(await loginCode(node, '', AS_ANN), 0x85)
+      await assertIntact(b, 'device')
+    })
+
+    for (const index of [0, 1] as const)
+      it(`is not resumed by a listed user on ${index === 0 ? 'its' : 'another'} node, who may replace a deleted one`, async () => {
+        const nodes = await upgrade('device')
+        await resume(nodes[index], 'bob', {}, false)
+      })
+
+    it("gives another token only the messages and subscriptions that this token's ACL allows", async () => {
+      const [a, b] = await upgrade('device')
+      const eve = await token('eve', { acl: [allow('news')] })
+      const client = await login(b, '', { ...AS_ANN, ...PERSISTENT, ...eve })
+      const shop = await login(a, '', { clientId: 'shop' })
+      for (const topic of ['orders', 'news']) await mayPublish(shop, topic)
+      for (let count = 0; count < 2; count++) assert.equal((await client.take('publish')).topic, 'news')
+      assert.deepEqual(await client.drainPayloads(), [])
+    })
   })
 
   it("binds a token's subject, not the user name in CONNECT", async () => {

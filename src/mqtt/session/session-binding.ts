@@ -1,4 +1,5 @@
 /** Decides which user may connect to a session that this node holds, and binds the session at a login (PROTOCOL 5.12). */
+import type { ClientId } from '../../../core/ids.ts'
 import type { AccessPolicy } from '../../../core/ports/access-policy.ts'
 import {
   isBoundToAnotherUser,
@@ -19,9 +20,18 @@ export function judgeUser(session: Session, check: UserCheck, policy: AccessPoli
   if (session.standing === 'deleted') return 'replace'
   if (boundTo === RELEASED) return 'allow'
   const status = policy.userStatus?.(username)
-  // The client of an unbound session may have a new name at each login, unless its name is listed.
-  if (boundTo === undefined) return status === 'listed' ? 'refuse' : 'allow'
-  return status === 'absent' && boundTo.endsWith(LISTED_MARK) ? 'replace' : 'refuse'
+  if (boundTo === undefined && status !== 'listed' && mayBeSameDevice(session.clientId, username, user))
+    return 'allow'
+  const mayHaveBeenListed = boundTo?.endsWith(LISTED_MARK) ?? policy.hasUserLists === true
+  return status === 'absent' && mayHaveBeenListed ? 'replace' : 'refuse'
+}
+
+/**
+ * True if the user with the tag `user` may be a device that gets a new name at each login, and last had `formerName`. Such names are not
+ * listed, and the device's constant client id cannot contain them.
+ */
+function mayBeSameDevice(clientId: ClientId, formerName: string, user: string): boolean {
+  return user !== '' && !user.endsWith(LISTED_MARK) && !clientId.includes(formerName)
 }
 
 /** Call before `Session.identify`. CONNACK need not wait for the write, because claimants ask this node while it is alive. */
