@@ -1,8 +1,8 @@
 /**
  * The binding of a client id to a user (`auth.bindClientIds`, PROTOCOL 5.12).
  *
- * A user tag is a hash of the user name, or empty for an anonymous client. A session's binding is the tag of its user, `RELEASED`, or
- * undefined if the session is unbound.
+ * A user tag is a hash of the user name, a `NamelessTag`, or empty for an anonymous client. A session's binding is the tag of its user,
+ * `RELEASED`, or undefined if the session is unbound.
  */
 
 /** The binding after an operator's release: the next user to connect gets the session. */
@@ -10,6 +10,18 @@ export const RELEASED = '*'
 
 /** Ends the tag of a user from a file or PostgreSQL. If such a user is no longer there, it has been deleted. */
 export const LISTED_MARK = '!'
+
+/** The tag that all tokens without a user name share, since nothing tells them apart. */
+export const ANY_TOKEN = '#token'
+
+/** The tag of credentials without a user name that are valid only for the session's client id. */
+export const PINNED = '#pinned'
+
+export type NamelessTag = typeof ANY_TOKEN | typeof PINNED
+
+export function isNamelessTag(tag: unknown): tag is NamelessTag {
+  return tag === ANY_TOKEN || tag === PINNED
+}
 
 /** The check that a claim asks of a session's owner. */
 export interface UserCheck {
@@ -27,6 +39,7 @@ export function withoutMark(tag: string): string {
 }
 
 export function isBoundToAnotherUser({ user, boundTo }: UserCheck): boolean {
+  if (boundTo === ANY_TOKEN && user === PINNED) return false // the issuer has begun to pin client ids
   return boundTo !== undefined && boundTo !== RELEASED && withoutMark(boundTo) !== withoutMark(user)
 }
 

@@ -5,7 +5,7 @@ import type {
   CoordinationOperation,
   CoordinationOperationResult,
 } from '../../core/ports/coordination-store.ts'
-import { LISTED_MARK, RELEASED, withoutMark } from '../../core/user-binding.ts'
+import { isNamelessTag, LISTED_MARK, RELEASED, withoutMark } from '../../core/user-binding.ts'
 import { entryOf } from '../store/store-calls.ts'
 import { parseRecord } from './json-record.ts'
 
@@ -76,11 +76,13 @@ export function encodeOwnership(record: OwnershipRecord): Uint8Array {
 function encodeBinding(user = ''): Fields | undefined {
   if (user === '') return undefined
   if (user === RELEASED) return { released: true }
+  if (isNamelessTag(user)) return { nameless: user }
   return user.endsWith(LISTED_MARK) ? { user: withoutMark(user), listed: true } : { user }
 }
 
-function decodeBinding({ user, listed, released }: Fields): string | undefined {
+function decodeBinding({ user, listed, released, nameless }: Fields): string | undefined {
   if (released === true) return RELEASED
+  if (isNamelessTag(nameless)) return nameless
   if (typeof user !== 'string' || user === ANONYMOUS_TAG) return undefined
   return listed === true ? user + LISTED_MARK : user
 }

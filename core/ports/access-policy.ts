@@ -1,6 +1,7 @@
 /** Authentication and authorization: the MQTT layer calls these interfaces, and `src/auth` implements them. */
 import type { ClientId } from '../ids.ts'
 import type { QoS } from '../qos.ts'
+import type { NamelessTag } from '../user-binding.ts'
 import type { PeerCertificate } from './byte-stream.ts'
 import type {
   AuthenticationFailureCode,
@@ -39,6 +40,8 @@ export interface Grant {
   readonly rules?: PerClientAcl | 'any' | undefined
   /** Records what authenticated the client, so that a reload can revalidate it; see `ProofValidator`. */
   readonly proof?: unknown
+  /** Binds the client's session if the client has no user name. Without it, such a client counts as anonymous. */
+  readonly namelessTag?: NamelessTag
 }
 
 export type Access = 'read' | 'write'

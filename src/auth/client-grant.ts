@@ -1,5 +1,6 @@
 import { claimText } from '../../core/jwt-claims.ts'
 import type { AccessClient, Grant } from '../../core/ports/access-policy.ts'
+import { PINNED } from '../../core/user-binding.ts'
 import { ClientAcl, flagOf, isAbsent, type ClientAttributes } from './client-acl.ts'
 
 /** Unvalidated claims about a client, from a token, an HTTP response or a hook. */
@@ -9,6 +10,8 @@ export interface GrantClaims {
   readonly isSuperuser?: unknown
   readonly acl?: unknown
   readonly attributes?: unknown
+  /** The value of `clientid_override`, which `pinnedIdFault` has accepted. */
+  readonly pinnedId?: unknown
 }
 
 /**
@@ -22,7 +25,7 @@ const ABSTAINING_RULE = { permission: 'deny', action: 'publish', topic: 'eq #' }
  * by itself: it leaves the decision to the other ACLs and, with `hasAuthorizer`, to the authorization service.
  */
 export function grantOf(
-  { expiresAt, isSuperuser, acl, attributes }: GrantClaims,
+  { expiresAt, isSuperuser, acl, attributes, pinnedId }: GrantClaims,
   client: AccessClient,
   hasAuthorizer: boolean,
 ): Grant {
@@ -35,6 +38,7 @@ export function grantOf(
   return {
     expiresAtMs: isAbsent(seconds) ? undefined : (seconds as number) * 1000,
     rules: flagOf(isSuperuser) === true ? 'any' : rules,
+    ...(client.username === undefined && claimText(pinnedId) === client.clientId && { namelessTag: PINNED }),
   }
 }
 

@@ -54,11 +54,12 @@ export async function loadHttpCredentials(
 
   function allowed(client: AccessClient, fields: Readonly<Record<string, unknown>> | undefined): Verdict {
     if (fields === undefined) return { type: 'allowed', username: client.username }
-    const idFault = pinnedIdFault(fields['clientid_override'], client.clientId)
+    const pinnedId = fields['clientid_override']
+    const idFault = pinnedIdFault(pinnedId, client.clientId)
     if (idFault !== undefined) return denied(`the authentication service's ${idFault}`)
     const { expire_at: expiresAt, is_superuser: isSuperuser, acl, client_attrs: attributes } = fields
     try {
-      const grant = grantOf({ expiresAt, isSuperuser, acl, attributes }, client, hasAuthorizer)
+      const grant = grantOf({ expiresAt, isSuperuser, acl, attributes, pinnedId }, client, hasAuthorizer)
       if ((grant.expiresAtMs ?? Infinity) <= ports.clock.wallNow())
         return denied('the authentication service sent an expire_at in the past')
       return { type: 'allowed', username: client.username, grant }

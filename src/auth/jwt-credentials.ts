@@ -8,6 +8,7 @@ import { errorMessage } from '../../core/errors.ts'
 import { claimText, hasClaim, parseClaim } from '../../core/jwt-claims.ts'
 import type { CredentialSource, Credentials, TrustedKeys, Verdict } from '../../core/ports/access-policy.ts'
 import { TokenKey } from '../../core/token-key.ts'
+import { ANY_TOKEN } from '../../core/user-binding.ts'
 import { isAbsent } from './client-acl.ts'
 import { grantOf, pinnedIdFault } from './client-grant.ts'
 import { readCaFile } from './http-caller.ts'
@@ -105,13 +106,14 @@ function jwtCredentials(
           throw new Error(`its claim ${name} is not ${JSON.stringify(expected)}`)
       }
       const client = { clientId, username: usernameOf(payload, claimedName) }
-      const idFault = pinnedIdFault(payload['clientid_override'], clientId)
+      const { exp, acl, client_attrs: attributes, clientid_override: pinnedId } = payload
+      const idFault = pinnedIdFault(pinnedId, clientId)
       if (idFault !== undefined) throw new Error(`its claim ${idFault}`)
-      const { exp, acl, client_attrs: attributes } = payload
+      const grant = grantOf({ expiresAt: exp, acl, attributes, pinnedId }, client, hasAuthorizer)
       return {
         type: 'allowed',
         username: client.username,
-        grant: { ...grantOf({ expiresAt: exp, acl, attributes }, client, hasAuthorizer), proof: key },
+        grant: { ...(client.username === undefined && { namelessTag: ANY_TOKEN }), ...grant, proof: key },
       }
     } catch (error) {
       const detail = `its token was not accepted: ${reasonOf(error)}`

@@ -6,6 +6,7 @@ import { mock } from 'node:test'
 import tls from 'node:tls'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { ClientAcl } from '../../src/auth/client-acl.ts'
+import { PINNED } from '../../core/user-binding.ts'
 import { ClientRules } from '../../src/auth/client-rules.ts'
 import { loadAcl } from '../../src/auth/load-acl.ts'
 import { loadHttpCredentials } from '../../src/auth/http-credentials.ts'
@@ -307,6 +308,18 @@ describe('HttpCredentials', () => {
       outcomes.push(verdict.type === 'refused' ? verdict.reasonCode : verdict.type)
     }
     assert.deepEqual(outcomes, ['allowed', 'allowed', 'allowed', 0x87])
+  })
+
+  it('binds the session of a client without a user name only if the service pins its id', async () => {
+    const source = await open({})
+    const tags = []
+    for (const id of [undefined, 'c1']) {
+      server.answer = () => json({ result: 'allow', clientid_override: id })
+      const verdict = await verdictOn(source, { ...device, username: undefined })
+      assert.equal(verdict.type, 'allowed')
+      tags.push(verdict.grant?.namelessTag)
+    }
+    assert.deepEqual(tags, [undefined, PINNED])
   })
 
   it('grants nothing for an empty ACL, and leaves the decision to an ACL file or an authorization service', async () => {

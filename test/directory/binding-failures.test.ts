@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { decodeOwnership, encodeOwnership } from '../../coordination/records/session-record.ts'
 import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
-import { RELEASED } from '../../core/user-binding.ts'
+import { ANY_TOKEN, PINNED, RELEASED } from '../../core/user-binding.ts'
 import { editDirectory } from '../../sim/world/directory-admin.ts'
 import { PASSWORD_HASH } from '../../sim/world/sim-users.ts'
 import { ClusterWorld } from '../node/support/cluster-world.ts'
@@ -65,6 +65,8 @@ describe("an ownership record's binding", () => {
       ['tag', 'tag'],
       ['tag!', 'tag'],
       [RELEASED, undefined],
+      [ANY_TOKEN, undefined],
+      [PINNED, undefined],
     ]) {
       const value = encodeOwnership({ ...record, user })
       assert.equal((JSON.parse(Buffer.from(value).toString()) as { user?: string }).user, stored)

@@ -200,6 +200,35 @@ describe('auth.bindClientIds', function () {
     })
   })
 
+  describe('the session of a token without a subject', () => {
+    const nameless = () => token(undefined)
+    const pinned = () => token(undefined, { clientid_override: 'ann' })
+
+    async function assertRefused(nodes: readonly StartedNode[], others: readonly object[]): Promise<void> {
+      for (const node of nodes)
+        for (const other of others) assert.equal(await loginCode(node, '', { ...AS_ANN, ...other }), 0x85)
+    }
+
+    it('is refused to named and anonymous clients, also after a restart, until it is released', async () => {
+      const first = await join('a')
+      await resume(first, '', await nameless(), false)
+      await first.stop()
+      const [a, b] = await Promise.all([join('a'), join('b')])
+      await assertRefused([a, b], [{}, { username: 'bob', password: PASSWORD }, await token('eve')])
+      await resume(b, '', await nameless())
+      await runCli(['sessions', 'ann', '--release', '--admin', a.adminUrl])
+      await resume(a, '', await token('device'))
+    })
+
+    it('is refused to other such tokens once a token has pinned its client id', async () => {
+      const [a, b] = await Promise.all([join('a'), join('b')])
+      await resume(a, '', await nameless(), false)
+      await resume(b, '', await pinned())
+      await assertRefused([a, b], [{}, await nameless(), await token('eve')])
+      await resume(a, '', await pinned())
+    })
+  })
+
   it("binds a token's subject, not the user name in CONNECT", async () => {
     const a = await join('a')
     await resume(a, '', await token('device'), false)

@@ -51,7 +51,7 @@ export class SessionAttacher {
     session.disconnectedAtMs = undefined
     session.widenWindow(this.#services.windows.negotiate(request.receiveMaximum))
     session.limitPacketSize(request.packetBytesMax)
-    bindSession(session, connection.username ?? '', this.#services)
+    bindSession(session, connection, this.#services)
     session.identify(connection.username, connection.grant?.rules)
     this.#held.put(session)
     if (session.expiryIntervalSeconds > 0 || session.isJournaled || ownership.isWillLeftOut(clientId)) {

@@ -21,6 +21,7 @@ import type { HeldSessions } from '../session/held-sessions.ts'
 import { makeSession } from '../queue-port.ts'
 import type { Wills } from '../wills/wills.ts'
 import type { Session } from '../session/session.ts'
+import { userTagOf } from '../session/session-binding.ts'
 import { SessionRights } from '../session/session-rights.ts'
 import type { AbandonedSessions } from '../session/abandoned/abandoned-sessions.ts'
 import type { SessionComponents } from '../session/session-components.ts'
@@ -79,10 +80,10 @@ export class SessionEstablisher {
     )
       return refuseConnect(request, 'contended')
     if (this.#wills.isUnsettled(clientId)) return this.#retryAfterWill(request)
-    const user = this.#services.access.policy.userTag?.(connection.username ?? '')
+    const user = userTagOf(connection, this.#services.access.policy)
     const verdict = this.#judgeUser(clientId, user)
     if (verdict === 'refuse') return refuseConnect(request, 'bound')
-    if (user !== undefined && this.#isClaimedForOther(request)) return this.#defer(request)
+    if (user !== undefined && this.#isClaimedForOther(clientId, user)) return this.#defer(request)
     const earlier = (this.#claims.get(clientId) ?? this.#components.pending.requestOf(clientId))?.connection
     if (earlier?.state === 'claiming' && earlier.hasBufferedPublish) return this.#defer(request)
     if (this.#held.get(clientId)?.client?.connection.publishGate?.delaysTakeover() === true)
@@ -177,11 +178,11 @@ export class SessionEstablisher {
   }
 
   /** True if a claim is in progress that has not checked this CONNECT's user. */
-  #isClaimedForOther({ clientId, connection }: ConnectRequest): boolean {
+  #isClaimedForOther(clientId: ClientId, user: string): boolean {
     const rival = this.#claims.get(clientId)
     return rival === undefined
       ? this.#claims.has(clientId)
-      : rival.connection.username !== connection.username
+      : userTagOf(rival.connection, this.#services.access.policy) !== user
   }
 
   #defer(request: ConnectRequest): void {
