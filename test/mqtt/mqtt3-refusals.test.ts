@@ -23,6 +23,7 @@ describe('An MQTT 3 message that is not published', () => {
       storedForm: ({ subscriptions }) => subscriptions,
       holdConsumers: () => () => undefined,
       subscriptionsChanged: () => undefined,
+      wouldMissQueue: () => false,
     }
     harness = new MqttHarness({}, undefined, true, undefined, queues as QueuePort)
     backend = await harness.connect('backend')
