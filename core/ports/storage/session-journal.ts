@@ -125,7 +125,7 @@ export interface SessionRecord extends WatermarkRecord {
   readonly stamp?: string
   /** The login that left the session's will. Releases up to 0.7.0 ignore this field, and drop it when they rewrite the record. */
   readonly login?: StoredLogin
-  /** The `suspensionKeyOf` each subscription that the authorization service has denied. Releases up to 0.7.0 treat it like `login`. */
+  /** The `suspensionHashOf` each subscription that the authorization service has denied. Releases up to 0.7.0 treat it like `login`. */
   readonly suspended?: readonly string[]
   /**
    * How many of the first queued messages may have been sent, if that is more than `MqttOptions.inflightMax`. Releases up to 0.5.0 ignore

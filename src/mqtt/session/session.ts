@@ -20,7 +20,7 @@ import { hasHistory, SessionHistory } from '../migration/session-history.ts'
 import { hasWindowSpace } from './inflight-windows.ts'
 import { SessionRights } from './session-rights.ts'
 import { SessionSubscriptions } from './session-subscriptions.ts'
-import { decidedFilterOf, suspensionKeyOf } from './suspension-keys.ts'
+import { restoreSuspensions, suspensionHashOf, suspensionKeyOf } from './suspension-keys.ts'
 import { heldFrom } from '../migration/tail-marks.ts'
 import { ANY_PACKET_BYTES } from '../wire/packet-types.ts'
 import type { Will } from '../wills/will.ts'
@@ -52,7 +52,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
   #rights = SessionRights.unidentified
   /** The subscriptions that SUBSCRIBE would now refuse, if any. They deliver nothing until the rights allow them again. */
   #refused: ReadonlyMap<string, LocalSubscription> | undefined
-  /** See `SessionRecord.suspended`. */
+  /** The `suspensionKeyOf` each subscription that the authorization service has denied. */
   #suspended: Set<string> | undefined
   /** The durable-queue messages that the client holds; undefined until it consumes from a queue. */
   queueDeliveries: QueueDeliveries | undefined
@@ -169,7 +169,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
     const refused = candidates.flatMap(([text, subscription]): [string, LocalSubscription][] => {
       const { filter, group } = subscription
       if (isQueueFilter(text))
-        return this.isSuspended(text) ? [[text, { ...subscription, filter: decidedFilterOf(text) }]] : []
+        return this.isSuspended(text) ? [[text, { ...subscription, filter: suspensionKeyOf(text) }]] : []
       return this.isSuspended(text) || !rights.maySubscribe(filter, group) ? [[text, subscription]] : []
     })
     const suspended = this.#suspended?.intersection(new Set(refused.map(([text]) => suspensionKeyOf(text))))
@@ -323,7 +323,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
       ...(this.isUnannounced && { isUnannounced: true }),
       ...this.rights.record(),
       ...(this.will?.login && { login: this.will.login }),
-      ...(this.#suspended && { suspended: [...this.#suspended] }),
+      ...(this.#suspended && { suspended: Array.from(this.#suspended, suspensionHashOf) }),
       ...(this.disconnectedAtMs !== undefined &&
         this.isClient && { unsentFrom: this.queuedCount === 0 ? 0 : this.queue.unsentFrom }),
       ...(this.#inflightWindow > this.services.options.inflightMax && {
@@ -396,7 +396,7 @@ export class Session extends SessionDelivery implements LocalDelivery {
       ),
     )
     if (stored.session.suspended === undefined) return
-    this.#suspended = new Set(stored.session.suspended)
+    this.#suspended = restoreSuspensions(stored.session.suspended, this.subscriptions)
     this.#reviewSubscriptions()
   }
 
