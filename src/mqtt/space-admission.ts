@@ -1,6 +1,7 @@
 /**
  * Decides which new messages a node refuses while it or a peer is low on disk or memory (PROTOCOL 1.7), a backlog is at its share (1.17),
- * or a configured queue is not available yet. The decision precedes routing, so a refused message reaches no subscriber, and an admitted one is stored for all of them.
+ * or a configured queue is not available yet. The decision precedes routing, so a refused message reaches no subscriber, and an admitted
+ * one is stored for all of them.
  */
 import { ThrottledLog } from '../../core/logging/throttled-log.ts'
 import type { LogFields } from '../../core/ports/logger.ts'
@@ -54,7 +55,7 @@ export class SpaceAdmission {
     )
   }
 
-  /** True if this node or a subscriber's node has no space for the message. Counts and logs that. */
+  /** True if this node or a subscriber's node has no space for the message, which is counted and logged, or if a queue would miss it. */
   refuses({ source }: PublishOrigin, message: Publication): boolean {
     const { room, diskShare, router, stats, queues } = this.#services
     if (message.qos === 0 || source.usesReserve === true) return false
