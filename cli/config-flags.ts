@@ -1,6 +1,9 @@
-import type { Argv, Options } from 'yargs'
+import createParser, { type Argv, type Options } from 'yargs'
 import { configKeys, type ConfigKey } from '../src/config/config-keys.ts'
 import type { ConfigSources } from '../src/config/load-config.ts'
+import { applyBooleanValues, joinBooleanValues } from './boolean-flags.ts'
+import { containerStartArguments, defaultConfigFile } from './container.ts'
+import { CONFIG_OPTION, PARSER_CONFIGURATION } from './define-command.ts'
 import { io } from './io.ts'
 
 export const CONFIG_KEYS_HEADING = 'Configuration keys'
@@ -66,9 +69,28 @@ export function configFlags(argv: Readonly<Record<string, unknown>>): Record<str
   return flags
 }
 
-/** Returns a command's configuration sources: `file`, the environment, and the flags in `argv`. */
+/**
+ * Returns a command's configuration sources: `file`, the environment, and the flags in `argv`. Without `file`, a command in a container
+ * takes the file and the flags that the container's node was started with.
+ */
 export function configSources(file: string | undefined, argv: object): ConfigSources {
-  return { file, env: io().env, flags: configFlags({ ...argv }) }
+  const started = file === undefined ? parseStartArguments(containerStartArguments()) : {}
+  return {
+    file: file ?? started.config ?? defaultConfigFile(),
+    env: io().env,
+    flags: { ...configFlags(started), ...configFlags({ ...argv }) },
+  }
+}
+
+function parseStartArguments(args: readonly string[] | undefined): { config?: string | undefined } {
+  if (args === undefined) return {}
+  const joined = joinBooleanValues(args)
+  const argv = addHiddenConfigFlags(createParser(joined))
+    .option('config', CONFIG_OPTION)
+    .parserConfiguration(PARSER_CONFIGURATION)
+    .parseSync()
+  applyBooleanValues(joined, argv)
+  return argv
 }
 
 function describe(value: unknown): string {

@@ -7,13 +7,16 @@ import { parseCertificates } from '../../core/pem-certificates.ts'
 import { toHttpUrl } from '../../src/config/host-port.ts'
 import { parseQuantity, quantityForms, type Unit } from '../../src/config/quantity.ts'
 import { AdminClient } from './admin-client.ts'
+import { containerNode } from './container-node.ts'
 import { UsageError } from '../errors.ts'
 import { JSON_OPTION, TEXT } from '../define-command.ts'
 import { io } from '../io.ts'
 
+const DEFAULT_ADDRESS = '127.0.0.1:8080'
+
 /** Options shared by the admin commands. */
 export interface AdminArguments {
-  readonly admin: string
+  readonly admin?: string | undefined
   readonly 'admin-ca'?: string | undefined
   readonly token?: string | undefined
   readonly json: boolean
@@ -23,7 +26,8 @@ export function addAdminOptions<T>(yargs: Argv<T>): Argv<T & AdminArguments> {
   return yargs
     .option('admin', {
       ...TEXT,
-      default: io().env['GRAPEVINE_ADMIN_URL'] || '127.0.0.1:8080',
+      default: io().env['GRAPEVINE_ADMIN_URL'] || undefined,
+      defaultDescription: JSON.stringify(DEFAULT_ADDRESS),
       describe:
         'admin URL of any node, or host:port, which means HTTPS if a CA is given; GRAPEVINE_ADMIN_URL sets the default',
     })
@@ -36,10 +40,21 @@ export function addAdminOptions<T>(yargs: Argv<T>): Argv<T & AdminArguments> {
       describe: 'operator or viewer token for the admin API; defaults to GRAPEVINE_ADMIN__TOKEN',
     })
     .option('json', JSON_OPTION)
+    .middleware(async (argv: { admin?: string | undefined; token?: string | undefined }) => {
+      // The container's token is never sent to an address that the user has given.
+      const node = argv.admin === undefined ? await containerNode() : undefined
+      if (node === undefined) return
+      argv.admin = node.url
+      argv.token ??= io().env['GRAPEVINE_ADMIN__TOKEN'] ?? node.token
+    })
 }
 
 /** Returns a client for the node given by `--admin`. Throws a UsageError if that is neither a URL nor host:port. */
-export function adminClient({ admin, token, 'admin-ca': caFlag }: AdminArguments): AdminClient {
+export function adminClient({
+  admin = DEFAULT_ADDRESS,
+  token,
+  'admin-ca': caFlag,
+}: AdminArguments): AdminClient {
   const caFile = caFlag ?? (io().env['GRAPEVINE_ADMIN_CA'] || undefined)
   const ca =
     caFile === undefined

@@ -25,6 +25,7 @@ RUN printf 'module etcd\nrequire go.etcd.io/etcd/server/v3 v3.6.17\n' > go.mod \
   && CGO_ENABLED=0 go build -mod=mod -o etcd go.etcd.io/etcd/server/v3
 
 FROM node:26-slim
+RUN apt-get update && apt-get install -y --no-install-recommends tini && rm -rf /var/lib/apt/lists/*
 COPY --from=etcd /etcd/etcd /usr/local/bin/etcd
 COPY --from=build /build/package.json /opt/grapevine/
 COPY --from=build /build/bin /opt/grapevine/bin
@@ -34,6 +35,7 @@ COPY --from=native /build/dist/native /opt/grapevine/dist/native
 COPY --from=build /build/node_modules /opt/grapevine/node_modules
 RUN ln -s /opt/grapevine/bin/grapevine.js /usr/local/bin/grapevine \
   && install -d -o node -g node /var/lib/grapevine
+ENV GRAPEVINE_DEFAULT_CONFIG=/etc/grapevine/node.yaml
 # By default `node.dataDir` is a subdirectory of this one.
 WORKDIR /var/lib/grapevine
 VOLUME /var/lib/grapevine
@@ -43,5 +45,7 @@ USER 1000
 EXPOSE 1883 7883 7950-7999 8080
 # With admin.tls, a live node answers plain HTTP with 426. With admin.enabled: false, run with --no-healthcheck.
 HEALTHCHECK --start-period=60s CMD ["node", "-e", "fetch('http://127.0.0.1:8080/health').then(({ ok, status }) => process.exit(ok || status === 426 ? 0 : 1), () => process.exit(1))"]
-ENTRYPOINT ["grapevine"]
+# Linux discards the signals that a first process does not handle, so without an init a starting node would miss its stop signal.
+# -s lets tini run under another init, as with `docker run --init`.
+ENTRYPOINT ["tini", "-s", "--", "grapevine"]
 CMD ["start"]

@@ -22,6 +22,7 @@ export const programs = {
   ip: 'iproute2',
   nft: 'nftables',
   chromium: 'chromium',
+  tini: 'tini',
   webhook: 'webhook',
   xfs_io: 'xfsprogs',
 } as const

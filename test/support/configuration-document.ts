@@ -16,6 +16,9 @@ Every key can be set in three ways. A flag overrides an environment variable, wh
 | Environment variable | \`GRAPEVINE_MQTT__KEEP_ALIVE_MAX=60\` | upper case, two underscores between sections and one between words |
 | YAML file (\`--config\`) | \`mqtt: { keepAliveMax: 60 }\` | one mapping per section |
 
+Without \`--config\`, commands read the file that \`GRAPEVINE_DEFAULT_CONFIG\` names, if it exists. In a [container](../operate/DOCKER.md) that runs a node,
+they take that node's file and flags.
+
 In flags and variables, a list is comma-separated and a list of mappings is inline YAML. Relative paths
 start at the working directory. Unknown keys and unknown \`GRAPEVINE_\` variables are errors. \`grapevine config check FILE\` validates a file, and
 \`grapevine config print\` shows each effective value and its source. It prints \`***\` for secrets, and for the parts of HTTP URLs and headers that may

@@ -6,8 +6,8 @@ const SERVICE_LINK = /_SERVICE_(HOST|PORT(_[A-Z0-9_]+)?)$|_PORT_\d+_(TCP|UDP|SCT
 /** Returns one fault per unknown `GRAPEVINE_` variable, so that a misspelling is noticed. Skips those that Kubernetes injects. */
 export function unknownVariables(env: NodeJS.ProcessEnv, keys: readonly ConfigKey[]): string[] {
   const known = new Set(keys.map(({ variable }) => variable))
-  // The admin commands read these, often in the same environment as the node.
-  known.add('GRAPEVINE_ADMIN_CA').add('GRAPEVINE_ADMIN_URL')
+  // The command line reads these, often in the same environment as the node.
+  known.add('GRAPEVINE_ADMIN_CA').add('GRAPEVINE_ADMIN_URL').add('GRAPEVINE_DEFAULT_CONFIG')
   return Object.entries(env)
     .filter(
       ([name, value]) => name.startsWith('GRAPEVINE_') && !known.has(name) && !isServiceLink(name, value),
