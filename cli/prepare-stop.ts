@@ -1,5 +1,7 @@
+import { existsSync } from 'node:fs'
+import { limits } from '../core/limits.ts'
 import type { NodeConfig } from '../src/config/schema.ts'
-import type { GrapevineNode } from '../src/node/grapevine-node.ts'
+import type { GrapevineNode, NodeDrainOptions } from '../src/node/grapevine-node.ts'
 import { say } from './errors.ts'
 import type { StopRequest } from './process-handlers.ts'
 import { withProgress } from './waiting.ts'
@@ -12,17 +14,24 @@ type StoppingNode = Pick<
 /** The readiness checks that a drain does not depend on. `workers` fails on the first worker as soon as another one drains. */
 const IGNORED_CHECKS = ['drain', 'queues', 'workers']
 
-/** Applies `sessions.onStop`, unless `drainTimeoutMs` is 0 or the node cannot serve or must stop at once. Returns true if drained. */
+/**
+ * Drains a node that is leaving for good. Otherwise applies `sessions.onStop`, unless `drainTimeoutMs` is 0 or the node cannot serve. Does
+ * nothing if the node must stop at once. Returns true if drained.
+ */
 export async function prepareStop(
   node: StoppingNode,
-  { onStop, drainTimeoutMs: timeoutMs }: Pick<NodeConfig['sessions'], 'onStop' | 'drainTimeoutMs'>,
+  sessions: Pick<NodeConfig['sessions'], 'onStop' | 'drainTimeoutMs' | 'restartMarker'>,
   stop: StopRequest,
 ): Promise<boolean> {
+  const { onStop, drainTimeoutMs: timeoutMs, restartMarker } = sessions
+  if (!stop.isGraceful) return false
+  if (restartMarker !== undefined && !existsSync(restartMarker))
+    return drain(node, { timeoutMs: limits.stopDrainMsMax, isRemoval: true }, stop)
   // A node that is isolated from etcd can still hand over its sessions, because the receiving nodes write the records.
   const canDrain = node
     .readiness()
     .every(({ ok, name, kind }) => ok || IGNORED_CHECKS.includes(name) || kind === 'etcd-unreachable')
-  if (timeoutMs === 0 || !stop.isGraceful || !canDrain) return false
+  if (timeoutMs === 0 || !canDrain) return false
   const startedAtMs = performance.now()
   if (onStop === 'keep') {
     const isPrepared = await withProgress(
@@ -34,12 +43,13 @@ export async function prepareStop(
       say(`${node.nodeId} drains despite sessions.onStop: keep: it has no in-sync replica`)
   }
   const elapsedMs = performance.now() - startedAtMs
-  return drain(node, timeoutMs === undefined ? undefined : Math.max(0, timeoutMs - elapsedMs), stop)
+  const leftMs = timeoutMs === undefined ? undefined : Math.max(0, timeoutMs - elapsedMs)
+  return drain(node, { timeoutMs: leftMs }, stop)
 }
 
 /** Migrates clients and sessions to the other nodes. Returns true if the drain completed. */
-async function drain(node: StoppingNode, timeoutMs: number | undefined, stop: StopRequest): Promise<boolean> {
-  const draining = node.drain({ timeoutMs })
+async function drain(node: StoppingNode, options: NodeDrainOptions, stop: StopRequest): Promise<boolean> {
+  const draining = node.drain(options)
   if (node.drainStatus().state === 'idle') {
     if (node.clusterStatus().members.length > 1)
       say(`${node.nodeId} stops without a drain: no other node is ready to take its sessions`)

@@ -1,6 +1,6 @@
 import { flushCompileCache } from 'node:module'
-import { limits } from '../core/limits.ts'
 import type { NodeConfig } from '../src/config/schema.ts'
+import { longestStopDrainMs } from '../src/config/stop-drain.ts'
 import { workerCount } from '../src/config/worker-count.ts'
 import { SystemClock } from '../src/system/system-clock.ts'
 import type { WorkersPorts } from '../src/workers/former-workers.ts'
@@ -30,7 +30,7 @@ export async function runWorkers(
   try {
     const { fault, forced: forcedStop } = await Promise.race([stopRequest, run(), node.failed])
     void forcedStop.then(() => node.abandonDrain())
-    const deadlineMs = STOP_DEADLINE_MS + (config.sessions.drainTimeoutMs ?? limits.stopDrainMsMax)
+    const deadlineMs = STOP_DEADLINE_MS + longestStopDrainMs(config.sessions)
     return (await stopInTime(what, node.stop(), deadlineMs)) || (fault === undefined ? 0 : 1)
   } catch (error) {
     await stopInTime(what, node.stop())

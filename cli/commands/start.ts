@@ -1,3 +1,4 @@
+import { rm } from 'node:fs/promises'
 import { votersOf } from '../../src/config/etcd-voters.ts'
 import { originOf } from '../../src/config/config-reload.ts'
 import { loadConfig } from '../../src/config/load-config.ts'
@@ -32,6 +33,7 @@ export const startCommand = defineCommand({
         'GRAPEVINE_ADMIN__TOKEN is not a token of this node: a flag overrides it, or it comes from admin.env and the file has another',
         { event: 'admin.token-ignored' },
       )
+    if (config.sessions.restartMarker !== undefined) await rm(config.sessions.restartMarker, { force: true })
     if (await discardsReplica(config.node.dataDir))
       for (const index of await workerIndices(config.node.dataDir))
         await setDiscardsReplica(workerConfig(config, index, '').node.dataDir, true)

@@ -282,6 +282,13 @@ export const configSchema = z.strictObject({
       .describe(
         'what SIGTERM does with offline sessions: drain migrates them to other nodes; keep leaves them on disk for a fast restart, and drains only if the node has no in-sync replica',
       ),
+    restartMarker: z
+      .string()
+      .min(1)
+      .optional()
+      .describe(
+        'path of a file that a supervisor creates before a restart, and that the node deletes when it starts. If the key is set and the file is missing at SIGTERM, the node is leaving for good: it drains for up to ten minutes, regardless of onStop and drainTimeoutMs',
+      ),
     restartGraceMs: integer(5000, 3_600_000)
       .default(60_000)
       .describe(

@@ -15,6 +15,8 @@ export interface NodeDrainOptions {
    * the timeout (15 s without one) or 1 s, whichever is longer; at least 100.
    */
   readonly ratePerSecond?: number | undefined
+  /** For `drain`: the node will not return, so wait until the cluster needs nothing on its disk, as `grapevine drain` does. */
+  readonly isRemoval?: boolean | undefined
 }
 
 /** A running broker, as returned by `createNode`. */

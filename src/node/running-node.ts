@@ -53,7 +53,10 @@ export function runningNode(
     // As a signal handler, this method is passed the signal's name.
     stop: fault => stop(fault instanceof Error ? fault : undefined),
     drain: (options = {}) =>
-      broker.control.drainWithin({ ratePerSecond: rateFor(options), isForced: false }, options.timeoutMs),
+      broker.control.drainWithin(
+        { ratePerSecond: rateFor(options), isForced: false, awaitsPayloads: options.isRemoval === true },
+        options.timeoutMs,
+      ),
     prepareRestart: (options = {}) => broker.prepareRestart({ ...options, ratePerSecond: rateFor(options) }),
     drainStatus: () => broker.control.drainStatus(),
     reload: async () => (await reload()).disconnected,

@@ -132,6 +132,6 @@ function retiringConfig(config: NodeConfig): NodeConfig {
       wss: { ...mqtt.wss, port: undefined },
     },
     admin: { ...admin, host: '127.0.0.1', port: 0 },
-    sessions: { ...sessions, onStop: 'drain', drainTimeoutMs: DRAIN_TIMEOUT_MS },
+    sessions: { ...sessions, onStop: 'drain', drainTimeoutMs: DRAIN_TIMEOUT_MS, restartMarker: undefined },
   }
 }

@@ -6,7 +6,7 @@ import type { ChildProcess } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import type { NodeConfig } from '../config/schema.ts'
 import { firstClientWorker, thisMachine, workerCount } from '../config/worker-count.ts'
-import { limits } from '../../core/limits.ts'
+import { longestStopDrainMs } from '../config/stop-drain.ts'
 import { ConnectionEndLog } from '../../core/logging/connection-end-log.ts'
 import { openFilesMax } from '../listeners/open-files.ts'
 import { claimDataDir } from '../node/data-dir.ts'
@@ -98,7 +98,7 @@ export async function startWorkers(
       })),
       clock,
       logger,
-      drainTimeoutMs: sessions.drainTimeoutMs ?? limits.stopDrainMsMax,
+      drainTimeoutMs: longestStopDrainMs(sessions),
       onListening: ({ nodeId }, child) => {
         send(child, tickets)
         send(child, { awaitedWorkers })

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { join } from 'node:path'
 import { prepareStop } from '../../cli/prepare-stop.ts'
 import { STORE } from '../../sim/world/network-conditions.ts'
 import type { BrokerNode } from '../../src/node/broker-node.ts'
@@ -7,7 +8,10 @@ import { advanceUntil, brokerOf } from '../regressions/support.ts'
 
 const DRAIN = { ratePerSecond: 100, isForced: false }
 
-function stopGracefully(broker: BrokerNode): Promise<boolean> {
+function stopGracefully(
+  broker: BrokerNode,
+  sessions: Parameters<typeof prepareStop>[1] = { onStop: 'drain' },
+): Promise<boolean> {
   const never = new Promise<never>(() => undefined)
   return prepareStop(
     {
@@ -15,11 +19,12 @@ function stopGracefully(broker: BrokerNode): Promise<boolean> {
       stopped: never,
       readiness: () => broker.readiness(),
       clusterStatus: () => broker.clusterStatus(),
-      drain: () => broker.control.drainWithin(DRAIN, undefined),
+      drain: ({ timeoutMs, isRemoval = false } = {}) =>
+        broker.control.drainWithin({ ...DRAIN, awaitsPayloads: isRemoval }, timeoutMs),
       drainStatus: () => broker.control.drainStatus(),
       prepareRestart: () => broker.prepareRestart(DRAIN),
     },
-    { onStop: 'drain' },
+    sessions,
     { fault: undefined, isGraceful: true, forced: never },
   )
 }
@@ -51,6 +56,42 @@ describe('A stopping node that is isolated from etcd', () => {
     const preparing = stopGracefully(brokerOf(node))
     await world.clock.advance(5000)
     assert.equal(brokerOf(node).control.drainStatus().sessionsMoved, 1)
+    assert.equal(await preparing, true)
+  })
+})
+
+describe('A stopping node with onStop: keep and sessions.restartMarker', () => {
+  const PRESENT = { onStop: 'keep', restartMarker: import.meta.filename } as const
+  const MISSING = { onStop: 'keep', restartMarker: join(import.meta.dirname, 'no-such-file') } as const
+
+  for (const [title, sessions, moved] of [
+    ['keeps its offline session if the file exists', PRESENT, 0],
+    ['hands over its offline session if the file is missing', MISSING, 1],
+    ['also does so with drainTimeoutMs: 0', { ...MISSING, drainTimeoutMs: 0 }, 1],
+  ] as const)
+    it(title, async () => {
+      const world = await ClusterWorld.start(2)
+      const broker = brokerOf(world.node('node-0'))
+      ;(await world.subscribe('device', 'node-0', 'commands')).disconnect()
+      await world.clock.advance(200)
+      const preparing = stopGracefully(broker, sessions)
+      await world.clock.advance(5000)
+      assert.equal(broker.control.drainStatus().sessionsMoved, moved)
+      assert.equal(await preparing, moved > 0)
+    })
+
+  it('does not leave for good while it has the replica of a node that is down', async () => {
+    const world = await ClusterWorld.start(2)
+    const owner = world.node('node-1')
+    const host = brokerOf(world.node(brokerOf(owner).replica!.at!))
+    ;(await world.subscribe('device', 'node-1', 'commands')).disconnect()
+    owner.shouldRestart = false
+    owner.restart('keep')
+    await advanceUntil(world, () => !owner.isRunning, 250)
+    const preparing = stopGracefully(host, MISSING)
+    await world.clock.advance(8000)
+    owner.boot()
+    await world.clock.advance(15_000)
     assert.equal(await preparing, true)
   })
 })

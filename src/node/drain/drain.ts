@@ -276,7 +276,9 @@ export class Drain {
     if (options.offlineSessions === 'keep') return this.#awaitClients(targets.length > 0)
     this.#adjustPace(options)
     if (targets.length > 0) this.#offerSome(targets)
-    const isBlocked = targets.length === 0 || this.#awaitsOfflineNodes || this.#awaitsFailover
+    // A node that is being removed cannot finish this wait after a restart.
+    const mayGiveUp = options.awaitsPayloads !== true && (this.#awaitsOfflineNodes || this.#awaitsFailover)
+    const isBlocked = targets.length === 0 || mayGiveUp
     if (isBlocked && !this.#isMovingBacklog) this.#endIfStalled(options)
     else this.#stalledSinceMs = undefined
     this.#checkDrained()

@@ -102,7 +102,7 @@ spec:
       containers:
         - name: grapevine
           {{- include "grapevine.container" . | nindent 10 }}
-          args: [start, --config, /etc/grapevine/node.yaml]
+          args: [start, --config, /etc/grapevine/node.yaml, --sessions.restartMarker=/tmp/restarting]
           env:
             {{- /* Server-side apply refuses duplicate names, so an entry of extraEnv replaces the chart's. */}}
             {{- $replaced := dict }}
@@ -145,7 +145,8 @@ spec:
                   - sh
                   - -c
                   - >-
-                    node /etc/grapevine/will-return.mjs "$GRAPEVINE_NODE__ID" /var/run/secrets/kubernetes.io/serviceaccount ||
+                    node /etc/grapevine/will-return.mjs "$GRAPEVINE_NODE__ID" /var/run/secrets/kubernetes.io/serviceaccount &&
+                    exec touch /tmp/restarting ||
                     exec timeout {{ $drainSeconds }} grapevine drain
                     --admin={{ $scheme }}://127.0.0.1:{{ .Values.config.admin.port }} --rate={{ int64 .Values.drain.ratePerSecond }}
           volumeMounts:
