@@ -233,4 +233,18 @@ describe('deploy/monitoring, evaluated by promtool', function () {
       assertQuery(input, expr, [{ labels: '{}', value }])
     }
   })
+
+  it('shows the share of local messages, and no value instead of NaN while the cluster is idle', () => {
+    const { panels } = JSON.parse(readFileSync(join(monitoring, 'dashboard.json'), 'utf8')) as Dashboard
+    const [query] = panels.find(panel => panel.title === 'Local messages')?.targets ?? []
+    const expr = query!.expr.replaceAll('$__rate_interval', '5m').replaceAll(/\$\w+/g, '.*')
+    const publishing = (all: number, crossNode: number): Series[] =>
+      target('job="eu",instance="a"', {
+        ...healthy(3),
+        grapevine_routing_publications_total: `0+${all}x${MINUTES}`,
+        grapevine_routing_cross_node_publications_total: `0+${crossNode}x${MINUTES}`,
+      })
+    assertQuery(publishing(240, 60), expr, [{ labels: '{}', value: 0.75 }])
+    assertQuery(publishing(0, 0), expr, [])
+  })
 })
