@@ -7,6 +7,7 @@
 import { DEAD_LETTERS_FROM, type Incarnation, type NodeId } from '../core/ids.ts'
 import { evictOldest } from '../core/collections/evict-oldest.ts'
 import { limits } from '../core/limits.ts'
+import { Discards } from '../core/losses/discards.ts'
 import type {
   LocalDelivery,
   LocalIndex,
@@ -71,6 +72,7 @@ export class LocalRouter {
   }
   /** The hook through which publications are traced and sampled. */
   readonly point = new TracePoint()
+  readonly discards = new Discards()
   readonly wills = new WillOrder()
   /** Shared-subscription members whose sessions are migrating to another node. */
   readonly #leaving = new Set<LocalSubscription & SharedTarget>()

@@ -7,6 +7,7 @@ import type { Admission } from '../../core/ports/admission.ts'
 import type { CoordinationStoreStatus } from '../../core/ports/coordination-store.ts'
 import type { DiskShare } from '../../core/disk-share.ts'
 import type { ClientId } from '../../core/ids.ts'
+import type { Discards } from '../../core/losses/discards.ts'
 import type { Capacity } from '../../core/ports/capacity.ts'
 import type {
   Forwarder,
@@ -57,6 +58,7 @@ export interface NodeServices extends BasePorts {
   /** The latest known size of the coordination store. */
   readonly storeSize?: { readonly status: CoordinationStoreStatus | undefined }
   readonly diskShare: DiskShare
+  readonly discards: Discards
   readonly admission?: Pick<Admission, 'admitsConnect' | 'paceClose' | 'isBusy'> | undefined
   readonly ownership: SessionOwnership
   readonly journal: SessionJournal

@@ -1,3 +1,5 @@
+import type { DiscardReason } from '../../core/losses/discard-reasons.ts'
+
 /** Counters since the node started, and current queue totals. Most are exported as metrics or under `$SYS/broker/…`. */
 export type MqttStats = ReturnType<typeof newMqttStats>
 
@@ -22,6 +24,9 @@ export function newMqttStats() {
     droppedQueueFull: 0,
     droppedTooLarge: 0,
     droppedExpired: 0,
+    /** Messages that were queued when their session or queue ended, or was purged. */
+    droppedWithBacklog: 0,
+    droppedDamaged: 0,
     /** Retained writes that a client did not get at QoS 0, because a newer one had arrived first. */
     droppedOutdated: 0,
     sessionsTakenOver: 0,
@@ -64,4 +69,30 @@ export function newMqttStats() {
     /** QoS ≥ 1 messages queued for all sessions, including those in flight. */
     queued: { messages: 0, bytes: 0, inflightBytes: 0 },
   }
+}
+
+const DISCARD_COUNTERS: Record<DiscardReason, (keyof MqttStats & `dropped${string}`) | undefined> = {
+  expired: 'droppedExpired',
+  full: 'droppedQueueFull',
+  trimmed: 'droppedQueueFull',
+  'too-large': 'droppedTooLarge',
+  'too-slow': 'droppedSlowConsumer',
+  denied: 'droppedDenied',
+  outdated: 'droppedOutdated',
+  offline: undefined,
+  'session-closed': 'droppedWithBacklog',
+  'session-expired': 'droppedWithBacklog',
+  'session-replaced': 'droppedWithBacklog',
+  'session-evicted': 'droppedWithBacklog',
+  deleted: 'droppedWithBacklog',
+  purged: 'droppedWithBacklog',
+  damaged: 'droppedDamaged',
+  // The routing core counts these.
+  'group-empty': undefined,
+  'node-forgotten': undefined,
+}
+
+export function countDiscards(stats: MqttStats, reason: DiscardReason, count: number): void {
+  const counter = DISCARD_COUNTERS[reason]
+  if (counter !== undefined) stats[counter] += count
 }

@@ -80,6 +80,7 @@ export const marksFormat = objectFormat<SessionMarks>({
   staged: ['staged', staged],
   isOver: 'isOver',
   queue: ['queue', queue],
+  discard: 'discard',
 })
 
 /** A subscriber's record is stored again whenever it receives wills, with all the recent ids, so their JSON is cached. */

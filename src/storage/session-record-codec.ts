@@ -74,6 +74,7 @@ export function encodeSession(
     staged,
     isOver,
     queue: record.queue,
+    discard: record.discard,
   }
   const hasMarks = Object.values(found).some(mark => mark !== undefined)
   const marks = hasMarks ? stringifyMarks(found as SessionMarks) : ''

@@ -21,6 +21,7 @@ const QUEUE_FIELDS = `
 const SESSION_JSON = `{
   "username": "u", "grant": {"username": "g", "rules": "any"}, "stamp": "s", "unsentFrom": 16,
   "login": {"key": "k", "isFileUser": true, "remote": "r", "claimedUsername": "n"}, "suspended": ["h"],
+  "discard": {"reason": "session-expired", "sentBelow": 17, "isTotal": true},
   "departure": {"to": "b", "nextPosition": 3, "restTo": 4, "isGiven": true, "isWithdrawn": true},
   "tails": [{
     "from": "a", "token": {"epoch": 1, "revision": 2}, "position": 5, "restTo": 6, "isLoose": true, "isPassed": true, "owing": ["c"],
@@ -90,6 +91,7 @@ const session: Required<Omit<SessionRecord, 'mayBeCapped' | 'isUnannounced'>> = 
   grant: { username: 'g', rules: 'any' },
   stamp: 's',
   suspended: ['h'],
+  discard: { reason: 'session-expired', sentBelow: 17, isTotal: true },
   login: { key: 'k', isFileUser: true, remote: 'r', claimedUsername: 'n' },
   departure,
   tails: [tail],

@@ -88,6 +88,7 @@ describe('session part serialization', () => {
     type OwnersField =
       | 'token'
       | 'departure'
+      | 'discard'
       | 'inflightWindow'
       | 'unsentFrom'
       | 'watermarkGroup'

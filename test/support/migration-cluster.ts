@@ -167,6 +167,7 @@ export class MigrationNode {
         logger: silentLogger,
         room: this.room,
         diskShare,
+        discards: this.local.discards,
         journal: this.journal,
         retainedJournal: new StoreRetainedJournal(writer),
         retainedPayloads: payloadsHere,

@@ -1,6 +1,7 @@
 import type { ClientId, FencingToken, Incarnation, NodeId } from '../../ids.ts'
 import type { PositionSet } from '../../collections/position-set.ts'
 import type { ExpiryIndex } from '../../expiry/expiry-index.ts'
+import type { DiscardReason } from '../../losses/discard-reasons.ts'
 import type { MessageId, Publication } from '../../publication.ts'
 import type { QueueDeclaration } from '../queues.ts'
 import type { PendingForward, SharedTarget } from '../routing.ts'
@@ -95,6 +96,15 @@ export interface StoredLogin {
   readonly claimedUsername?: string
 }
 
+/** Says why the messages that an ended session has left on disk are discarded. It is stored as JSON, so these keys must never change. */
+export interface DiscardMark {
+  readonly reason: DiscardReason
+  /** The client may have received the messages below this position. */
+  readonly sentBelow: number
+  /** Set if no message goes to another member of a shared subscription. */
+  readonly isTotal?: true
+}
+
 /** Who the session's client is, as far as that is known. */
 export type StoredIdentity = Pick<SessionRecord, 'username' | 'grant' | 'stamp' | 'login'>
 
@@ -151,6 +161,8 @@ export interface SessionRecord extends WatermarkRecord {
   readonly unsentFrom?: number
   /** A durable queue's declaration and reserved positions. Absent for a client's session; may be absent until the queue is opened here. */
   readonly queue?: QueueMark
+  /** Only in the record of an ended session's `OrphanSet`. Releases up to 0.7.0 ignore this field. */
+  readonly discard?: DiscardMark
 }
 
 export interface SubscriptionRecord {
@@ -216,7 +228,7 @@ export interface ReceivedRecord {
   readonly isFromElsewhere?: true
 }
 
-/** Orphaned shared-subscription messages of one session, in order (PROTOCOL 12.3). A set ends once its last message is removed. */
+/** Messages that a session has left behind, in order, to be redistributed or discarded (PROTOCOL 12.3). A set ends once its last message is removed. */
 export interface OrphanSet {
   /** True if the set is in the journal. A message can then be read only after its commit. */
   readonly isStored: boolean

@@ -27,7 +27,7 @@ import { awaitedBacklogPosition } from '../../mqtt/migration/tail-marks.ts'
 import { lacksSpace } from '../../mqtt/publish-refusals.ts'
 import { findRevocation, isRevocable, type Revocation } from '../../mqtt/session/stored-login.ts'
 import { metadataOf } from '../../queues/partition/message-metadata.ts'
-import type { QueueDispatcher } from '../../queues/partition/queue-dispatcher.ts'
+import type { QueueDispatcher, SenderDiscard } from '../../queues/partition/queue-dispatcher.ts'
 import { PausedTopics } from './paused-topics.ts'
 import { isDeleted, TenantUsage, type Usage } from './tenant-usage.ts'
 
@@ -283,18 +283,17 @@ export class DelayScheduler {
     const ports = this.#ports
     const envelope = message.delivery.publication
     const header = headerOf(envelope)
-    const isObsolete =
-      this.dispatcher.session.isExpired(envelope) ||
-      ports.isBanned(header) ||
-      (header.tenant !== undefined && isDeleted(header.tenant, ports.tenants()))
-    if (isObsolete) return this.#settle(message, 'expired')
+    if (this.dispatcher.session.isExpired(envelope)) return this.#settle(message, 'expired')
+    if (ports.isBanned(header)) return this.#settle(message, 'denied')
+    if (header.tenant !== undefined && isDeleted(header.tenant, ports.tenants()))
+      return this.#settle(message, 'deleted')
     const isRevoked = (message.isRevoked ??= revocationCheck(() => ports.access(), header))()
     if (message.attemptAtMs < message.dueMs) {
       // This attempt only started the lookup, or the clock was set forward and the message has not expired after all.
       message.attemptAtMs = message.dueMs
       return this.#waiting.add(message)
     }
-    if (isRevoked || message.login === 'denied-by-service') return this.#settle(message, 'expired')
+    if (isRevoked || message.login === 'denied-by-service') return this.#settle(message, 'denied')
     if (message.login === 'key-withdrawn') return this.#settle(message, 'reject')
     this.#overdue.add(message)
     if (this.#paused.setAside(header.topic, message)) return
@@ -303,7 +302,7 @@ export class DelayScheduler {
     this.#inflight--
     if (this.#isStopped) return
     if (refusal !== undefined && lacksSpace(refusal)) this.#retry(message, refusal)
-    else this.#settle(message, refusal === undefined ? 'done' : 'expired')
+    else this.#settle(message, refusal === undefined ? 'done' : 'denied')
     this.#scheduleWake()
   }
 
@@ -315,7 +314,7 @@ export class DelayScheduler {
     this.#waiting.add(message)
   }
 
-  #settle(message: DelayedMessage, outcome: 'done' | 'expired' | 'reject'): void {
+  #settle(message: DelayedMessage, outcome: 'done' | 'reject' | SenderDiscard): void {
     const { delivery, usage } = message
     const { name, deadLetters } = this.definition
     if (outcome === 'reject') this.#withdrawnLog.note(deadLetters ?? defaultDeadLettersOf(name))
@@ -327,7 +326,7 @@ export class DelayScheduler {
   /** Resolves to the number of discarded messages once that is stored, or to undefined if the scheduler stops first. */
   async #discard(
     matches: (message: DelayedMessage) => boolean,
-    outcome: 'expired' | 'reject' = 'expired',
+    outcome: 'deleted' | 'reject' = 'deleted',
   ): Promise<number | undefined> {
     const removed = [...this.#waiting.removeWhere(matches), ...this.#paused.removeWhere(matches)]
     for (let start = 0; start < removed.length; start += DISCARDS_PER_COMMIT_MAX) {

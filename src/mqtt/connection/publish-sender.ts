@@ -11,7 +11,12 @@ import { packetIdOf, type QueuedMessage } from '../session/delivery-queue.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { ProtocolVersion } from '../wire/packet-types.ts'
 import { NO_EXTRAS, type EncodedPublish, type PublishExtras } from '../wire/publish-encoder.ts'
-import type { AttachedConnection, IdentifiedCopy, SessionClient } from '../session/session-client.ts'
+import type {
+  AttachedConnection,
+  IdentifiedCopy,
+  Qos0Outcome,
+  SessionClient,
+} from '../session/session-client.ts'
 import { mayCopyRun } from './output-buffer.ts'
 import { isWorthSharing, lastingPayload } from './payload-sharing.ts'
 
@@ -119,11 +124,10 @@ export class PublishSender implements SessionClient {
     return this.#mayAct && !this.#isCongested()
   }
 
-  sendUnacknowledged(publication: Publication, retain: boolean, options: IdentifiedCopy): boolean {
+  sendUnacknowledged(publication: Publication, retain: boolean, options: IdentifiedCopy): Qos0Outcome {
     if (this.#isCongested()) {
-      this.#services.stats.droppedSlowConsumer++
       this.connection.noteDropped('the client reads too slowly: QoS 0 messages are dropped')
-      return false
+      return 'too-slow'
     }
     const { packet } = publication
     if (
@@ -133,12 +137,12 @@ export class PublishSender implements SessionClient {
     ) {
       this.connection.appendRun(packet.bytes, packet.start, packet.end)
       this.#services.stats.payloadBytesSent += packet.end - packet.payloadStart
-      return true
+      return 'sent'
     }
     const { subscriptionIdentifiers } = options
     if (this.#sharesPayload(publication)) {
       const delivery = { qos: 0, retain, subscriptionIdentifiers, position: 0, duplicate: false } as const
-      return this.#sendWithSharedPayload(delivery, publication) || this.#dropTooLarge()
+      return this.#sendWithSharedPayload(delivery, publication) ? 'sent' : this.#dropTooLarge()
     }
     const encoded = this.#encode(publication, 0, retain, subscriptionIdentifiers)
     if (encoded === undefined) return this.#dropTooLarge()
@@ -147,13 +151,12 @@ export class PublishSender implements SessionClient {
     this.connection.reserve(bytes.length).set(bytes, at)
     this.connection.written(false)
     this.#services.stats.payloadBytesSent += publication.payload.length
-    return true
+    return 'sent'
   }
 
-  #dropTooLarge(): false {
-    this.#services.stats.droppedTooLarge++
+  #dropTooLarge(): Qos0Outcome {
     this.connection.noteDropped('messages larger than the client’s maximum packet size are dropped')
-    return false
+    return 'too-large'
   }
 
   sendAcknowledged(message: QueuedMessage, publication: Publication): boolean {

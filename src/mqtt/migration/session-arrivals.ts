@@ -215,7 +215,8 @@ export class SessionArrivals implements ArrivingSessions {
     for (const { id } of known) arrival.addDelivered(id)
     journal.atomically(() => {
       // The replaced session's queue is not merged into the arriving one, so its shared-subscription messages are redistributed.
-      if (own === undefined && replaced !== undefined) orphans.add(replaced, replaced.orphanedMessages())
+      if (own === undefined && replaced !== undefined)
+        orphans.add(replaced, replaced.orphanedMessages(), 'session-replaced')
       if (kept !== undefined) {
         for (const position of kept.obsolete) journal.dequeue(clientId, position)
         journal.restageOnActiveQueue(clientId)

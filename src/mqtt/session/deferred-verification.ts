@@ -108,8 +108,8 @@ export class DeferredVerification {
   /** True if the session, were it stale, would publish and redistribute nothing while it waits for its verification. */
   #isHarmless(session: Session): boolean {
     if (!session.isPassive || session.will !== undefined || !this.#staysUnreported(session)) return false
-    const { inMemory, onDisk } = session.orphanedMessages()
-    return inMemory.length === 0 && onDisk === undefined
+    const { shared, onDisk } = session.orphanedMessages()
+    return shared.length === 0 && (onDisk?.spans.length ?? 0) === 0
   }
 
   /** True if neither a crash nor an early expiry has to be reported for the session. */

@@ -5,6 +5,7 @@
  */
 import type { ClientId, FencingToken } from '../../../core/ids.ts'
 import type { SessionEnded } from '../../../core/ports/operator/client-events.ts'
+import type { DiscardReason } from '../../../core/losses/discard-reasons.ts'
 import type { StoredSession } from '../../../core/ports/storage/session-journal.ts'
 import type {
   ConnectAttempt,
@@ -39,6 +40,15 @@ const SAVES_PER_SECOND = 2000
 
 /** A request that is unconfirmed after this time was abandoned: its claim has ended long ago. */
 const CONFIRMATION_MS_MAX = 600_000
+
+const DISCARD_REASONS: Record<SessionEnded['why'], DiscardReason> = {
+  connection: 'session-closed',
+  expired: 'session-expired',
+  anew: 'session-replaced',
+  deleted: 'deleted',
+  shortage: 'session-evicted',
+  quota: 'session-evicted',
+}
 
 export class HeldSessions implements SessionHolder {
   readonly #services: MqttServices
@@ -279,21 +289,21 @@ export class HeldSessions implements SessionHolder {
     if (this.#byId.delete(session.clientId)) this.#count(session, -1)
     session.withdraw(mayReturn)
     this.#wills.report(session, session.departure === undefined ? 'ended' : 'cancelled')
-    this.#delete(session, orphaned)
+    this.#delete(session, orphaned, DISCARD_REASONS[why ?? 'anew'])
     if (why !== undefined && session.isClient)
       this.#services.events?.record({ kind: 'session-ended', clientId: session.clientId, why })
   }
 
   /** A session whose will is unsettled stays in the journal as an expired one, so that a restart or failover publishes the will. */
-  #delete(session: Session, orphaned: SessionOrphans): void {
+  #delete(session: Session, orphaned: SessionOrphans, reason: DiscardReason): void {
     const { clientId, isJournaled, will } = session
-    if (!isJournaled || will === undefined) return this.#orphans.add(session, orphaned)
+    if (!isJournaled || will === undefined) return this.#orphans.add(session, orphaned, reason)
     session.expiryIntervalSeconds = 0
     session.departure = undefined
     session.saveRecord()
     this.#wills.whenSettled(clientId, () => {
       // A session that has migrated here meanwhile has replaced the rows.
-      if (!this.has(clientId)) this.#orphans.add(session, orphaned)
+      if (!this.has(clientId)) this.#orphans.add(session, orphaned, reason)
     })
   }
 

@@ -6,6 +6,7 @@ import { queuedBytes, type Publication } from '../../../core/publication.ts'
 import type { DeliveryQueue } from './delivery-queue.ts'
 
 export interface SweptMessage extends ExpiringMessage, QueuedId {
+  readonly publication: Publication | undefined
   readonly bytes: number
 }
 
@@ -37,7 +38,7 @@ export function sessionBacklogs(
         : session.queue.waitingFrom(start, max)
       return entries.map(({ position, publication }) => ({
         position,
-        publication: { id: publication?.id },
+        publication,
         expiresAtMs: publication?.expiresAtMs,
         bytes: publication === undefined ? 0 : queuedBytes(publication),
       }))

@@ -1,7 +1,8 @@
 /**
  * Redistributes orphaned shared-subscription messages to the other group members, local or remote, in their original order (PROTOCOL 12).
  * They come from an ended session, a migration tail (`leave`), a client that cannot receive them (`takeDenied`), or a backlog that other
- * members can take (`move`). The messages of an `OrphanSet` come from one session.
+ * members can take (`move`). The messages of an `OrphanSet` come from one session. If that has ended, its other messages are reported as
+ * discarded when their page is read.
  *
  * One page per set is in progress at a time, which bounds memory and the work per turn, and lets the receiver set the pace. The
  * router picks the member, and drops the message if the group is empty. A message can be orphaned any number of times,
@@ -16,17 +17,22 @@ import { tenantOfClientId } from '../../../core/directory/tenant-names.ts'
 import { errorMessage } from '../../../core/errors.ts'
 import type { ClientId, NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
+import type { DiscardReason } from '../../../core/losses/discard-reasons.ts'
+import { groupDiscard } from '../../../core/losses/discards.ts'
 import { oncePerTurn } from '../../../core/once-per-turn.ts'
 import type { GroupMessages } from '../../../core/ports/routing.ts'
 import type {
+  DiscardMark,
   OrphanSet,
   QueuedRecord,
   SessionRecord,
   StoredQueueEntry,
 } from '../../../core/ports/storage/session-journal.ts'
-import { queuedBytes } from '../../../core/publication.ts'
+import { queuedBytes, type Publication } from '../../../core/publication.ts'
 import type { MqttServices } from '../mqtt-services.ts'
+import { countDiscards } from '../mqtt-stats.ts'
 import { CommitWaiters } from './commit-waiters.ts'
+import type { QueuedMessage } from './queued-message.ts'
 import type { Session } from './session.ts'
 import { groupKey, isShared, type SessionOrphans, type SharedMessage } from './shared-messages.ts'
 import { UnstoredOrphans } from './unstored-orphans.ts'
@@ -40,14 +46,14 @@ const SPACE_RETRY_MS = 100
 interface Orphans {
   readonly set: OrphanSet
   /** The session that had the messages. Its QoS 2 messages below `unsentFrom` are not redistributed. */
-  readonly owner: Pick<SessionRecord, 'clientId' | 'unsentFrom'>
+  readonly owner: Pick<SessionRecord, 'clientId' | 'unsentFrom' | 'discard'>
   /** Journal sequence of the set's latest messages, which can be read only after their commit. */
   storedAt: number
 }
 
 type OrphanServices = Pick<
   MqttServices,
-  'journal' | 'router' | 'ownership' | 'clock' | 'timeline' | 'stats' | 'logger'
+  'journal' | 'router' | 'ownership' | 'clock' | 'timeline' | 'stats' | 'logger' | 'discards'
 >
 
 export class OrphanedMessages {
@@ -71,23 +77,58 @@ export class OrphanedMessages {
     this.#turnSoon = oncePerTurn(services.clock, () => this.#turn())
   }
 
-  /** Deletes an ended session from the journal, except for its orphaned messages, which are queued for redistribution. */
-  add(session: Session, { inMemory, onDisk }: SessionOrphans): void {
+  /** Deletes an ended session from the journal, except for the messages that have yet to be redistributed, or read and reported. */
+  add(session: Session, orphans: SessionOrphans, reason: DiscardReason): void {
     const { journal } = this.#services
-    if (!session.isJournaled) return this.leave(session, inMemory)
-    if (onDisk === undefined || session.isTenantDeleted || this.#abandon(onDisk.spans)) {
-      // Expired messages are counted as such when their turn comes.
-      const kept = inMemory.filter(
-        ({ target, publication }) =>
-          session.isExpired(publication) || !this.#abandon([{ target, topic: publication.topic, count: 1 }]),
-      )
-      return journal.atomically(() => {
-        this.leave(session, kept)
-        journal.deleteSession(session.clientId)
-      })
+    const { clientId, isJournaled } = session
+    if (!isJournaled && orphans.shared.length + orphans.others.length === 0) return
+    if (isJournaled && session.isTenantDeleted) return void journal.deleteSession(clientId)
+    const { shared, others, sentBelow, onDisk } = orphans
+    const discard = ({ position, publication }: QueuedMessage | SharedMessage): void => {
+      if (publication !== undefined)
+        this.#discard(clientId, reason, publication, position < sentBelow, isJournaled)
     }
-    const owner = { ...ownerRecordOf(session), unsentFrom: onDisk.unsentFrom }
-    this.#enter(journal.endWithOrphans(owner, onDisk.excluded), owner)
+    journal.atomically(() => {
+      others.forEach(discard)
+      if (!isJournaled) return this.leave(session, shared)
+      if (onDisk !== undefined && onDisk.spans.length > 0 && !this.#abandon(onDisk.spans))
+        return this.#keepQueue(session, others, onDisk.unsentFrom, { reason, sentBelow })
+      // Expired messages are counted as such when their turn comes.
+      const { kept = [], abandoned = [] } = Object.groupBy(shared, ({ target, publication }) =>
+        session.isExpired(publication) || !this.#abandon([{ target, topic: publication.topic, count: 1 }])
+          ? 'kept'
+          : 'abandoned',
+      )
+      abandoned.forEach(discard)
+      this.leave(session, kept)
+      if (onDisk === undefined) journal.deleteSession(clientId)
+      else this.#keepQueue(session, [...others, ...shared], 0, { reason, sentBelow, isTotal: true })
+    })
+  }
+
+  /** Turns an ended session's stored queue into a set, without the `excluded` messages. */
+  #keepQueue(
+    session: Session,
+    excluded: readonly { readonly position: number }[],
+    unsentFrom: number,
+    discard: DiscardMark,
+  ): void {
+    const owner = { ...ownerRecordOf(session), unsentFrom, discard }
+    const positions = excluded.map(({ position }) => position)
+    this.#enter(this.#services.journal.endWithOrphans(owner, positions), owner)
+  }
+
+  #discard(
+    name: ClientId,
+    reason: DiscardReason,
+    messages: Publication | number,
+    wasSent: boolean,
+    isStored: boolean,
+  ): void {
+    const { stats, discards } = this.#services
+    const [publication, count] = typeof messages === 'number' ? [undefined, messages] : [messages, 1]
+    countDiscards(stats, reason, count)
+    discards.report({ kind: 'session', name, reason, publication, count, wasSent, isStored })
   }
 
   /** A group's messages end with its last member (section 4.8.2). If they were read first, a later member would get the rest. */
@@ -232,12 +273,28 @@ export class OrphanedMessages {
     this.#inPagesCount -= size
     this.wake()
     if (page === undefined || !this.#isServing) return // the journal has failed, or is about to be closed
-    if (isAccepted) {
-      orphans.set.remove(page.map(({ position }) => position))
-      this.#count(orphans.owner.clientId, -page.length)
-    } else await pause(this.#services.clock, SPACE_RETRY_MS)
+    if (isAccepted) this.#services.journal.atomically(() => this.#remove(orphans, page))
+    else await pause(this.#services.clock, SPACE_RETRY_MS)
     if (orphans.set.size > 0) this.#waiting.add(orphans)
     this.wake()
+  }
+
+  /** Removes a page, and reports the messages that were not redistributed. */
+  #remove({ set, owner }: Orphans, page: readonly StoredQueueEntry[]): void {
+    const { clientId, discard } = owner
+    set.remove(page.map(({ position }) => position))
+    this.#count(clientId, -page.length)
+    if (discard === undefined) return
+    const { reason, sentBelow, isTotal } = discard
+    for (const entry of page) {
+      if (!('publication' in entry) || isRedistributed(entry, owner)) continue
+      this.#discard(clientId, reason, entry.publication, entry.position < sentBelow, true)
+    }
+    const isRestAlike = isTotal === true && page.at(-1)!.position + 1 >= sentBelow
+    if (!isRestAlike || set.size === 0 || this.#services.discards.needsMessages) return
+    // The first page has supplied some topics, so the rest of a long backlog is only counted.
+    this.#discard(clientId, reason, set.size, false, true)
+    this.#clear(clientId, set)
   }
 
   /** Resolves with undefined if the read fails. The set then stays as it is until the next start. */
@@ -262,8 +319,7 @@ export class OrphanedMessages {
 
   /** Resolves with true once the page's messages are accepted, and with false if they must wait. */
   async #offer({ set, owner }: Orphans, page: readonly StoredQueueEntry[]): Promise<boolean> {
-    const { unsentFrom = 0 } = owner
-    const messages = page.filter(isShared).filter(({ qos, position }) => qos < 2 || position >= unsentFrom)
+    const messages = page.filter(isShared).filter(message => isRedistributed(message, owner))
     const bytes = messages.reduce((sum, { publication }) => sum + queuedBytes(publication), 0)
     const isLong = set.isStored && (bytes / page.length) * set.size > LONG_SET_BYTES
     if (isLong && !(await this.#hasSpace(messages))) return false
@@ -283,18 +339,27 @@ export class OrphanedMessages {
 
   /** Routes the messages at once, and resolves when their receivers have stored them. */
   #redistribute(messages: readonly SharedMessage[], nodes?: ReadonlyMap<number, NodeId>): Promise<void> {
-    const { router, timeline, stats } = this.#services
+    const { router, timeline, stats, discards } = this.#services
     const { promise, resolve } = Promise.withResolvers<void>()
     const handover = new CountingAcceptance()
     handover.whenSettled(() => this.#commits.whenCommitted(resolve))
     const nowMs = timeline.now()
     for (const { position, publication, target } of messages) {
-      if (publication.expiresAtMs !== undefined && publication.expiresAtMs <= nowMs) stats.droppedExpired++
-      else router.reassignShared(publication, target, handover, nodes?.get(position))
+      if (publication.expiresAtMs === undefined || publication.expiresAtMs > nowMs)
+        router.reassignShared(publication, target, handover, nodes?.get(position))
+      else {
+        stats.droppedExpired++
+        discards.report(groupDiscard(target, 'expired', publication))
+      }
     }
     handover.settle()
     return promise
   }
+}
+
+function isRedistributed(message: QueuedRecord, { unsentFrom = 0, discard }: Orphans['owner']): boolean {
+  if (message.target === undefined || discard?.isTotal === true) return false
+  return message.qos < 2 || message.position >= unsentFrom
 }
 
 /** Returns the record under which the journal stores the session's orphaned messages. */

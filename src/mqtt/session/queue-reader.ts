@@ -16,12 +16,13 @@ interface Owner {
   readonly queue: DeliveryQueue
   /** Sends the waiting messages. */
   pump(): void
+  discardAt(position: number, reason: 'damaged'): void
 }
 
 interface QueueReaderComponents extends ClockAndLogger {
   readonly journal: Pick<
     SessionJournal,
-    'appended' | 'committed' | 'onCommitted' | 'readQueue' | 'recoverQueued' | 'dequeue'
+    'appended' | 'committed' | 'onCommitted' | 'readQueue' | 'recoverQueued'
   >
 }
 
@@ -96,7 +97,7 @@ export class QueueReader {
         // If messages were evicted or dropped during the read, loading nothing does not mean that a message is missing.
         if (!queue.wantsMore || queue.firstStored !== firstStored) continue
         if (isRetry && firstStored === missing) {
-          await this.#recover(owner.clientId, queue, missing)
+          await this.#recover(owner, queue, missing)
           continue
         }
         this.#commits.whenCommitted(() => void this.#read(owner, queue, firstStored))
@@ -126,10 +127,10 @@ export class QueueReader {
   }
 
   /** Restores the message from a replica, or else drops it, so that later ones are delivered. */
-  async #recover(clientId: ClientId, queue: DeliveryQueue, position: number): Promise<void> {
+  async #recover(owner: Owner, queue: DeliveryQueue, position: number): Promise<void> {
     const { journal } = this.#components
-    if (await journal.recoverQueued(clientId, position)) return
-    if (!queue.isOver && queue.drop(position)) journal.dequeue(clientId, position)
+    if (await journal.recoverQueued(owner.clientId, position)) return
+    if (!queue.isOver && queue.drop(position)) owner.discardAt(position, 'damaged')
   }
 
   #firstRead(queue: DeliveryQueue): void {

@@ -6,6 +6,9 @@ import type { QueuedWrites } from './queued-writes.ts'
 import type { WaitingQos0 } from './waiting-qos0.ts'
 import type { LiveTopics } from '../retained/live-topics.ts'
 
+/** What became of a delivery at QoS 0. */
+export type Qos0Outcome = 'sent' | 'too-slow' | 'too-large' | 'denied'
+
 export type IdentifiedCopy = Pick<LocalMatch, 'subscriptionIdentifiers'>
 
 /** The connection behind a `SessionClient`. A durable queue's dispatcher has only a `remote`. */
@@ -76,8 +79,7 @@ export interface SessionClient {
   replayedQos2At?: number | undefined
   /** Whether QoS ≥ 1 may be sent now. For a connection, that requires that the output is not congested and the node not suspended. */
   canSendAcknowledged(): boolean
-  /** Sends at QoS 0. Returns false if the message is dropped: the client is too slow or the packet too large. */
-  sendUnacknowledged(publication: Publication, retain: boolean, options: IdentifiedCopy): boolean
+  sendUnacknowledged(publication: Publication, retain: boolean, options: IdentifiedCopy): Qos0Outcome
   /** Returns false if the message exceeds the client's maximum packet size [MQTT-3.1.2-24]. */
   sendAcknowledged(message: QueuedMessage, publication: Publication): boolean
   /** Sends PUBREL. For a journaled session it first waits until all changes so far are committed. */

@@ -116,7 +116,7 @@ export abstract class SessionDelivery extends SessionSending {
     if (acknowledged === match) return match
     if (write.isRepeatedWill === true) return acknowledged
     if (!this.services.repeats.isReplaced(write as RetainedEntry)) return match
-    this.countDrop('droppedOutdated')
+    if (acknowledged === undefined) this.discard('outdated', write)
     return acknowledged
   }
 
@@ -212,7 +212,7 @@ export abstract class SessionDelivery extends SessionSending {
     }
     this.services.journal.atomically(() => {
       // The client's rights may have changed meanwhile.
-      if (!this.mayRead(publication.topic)) this.countDrop('droppedDenied')
+      if (!this.mayRead(publication.topic)) this.discard('denied', publication)
       else if (maySend) this.#deliverLive(publication, match, position)
       else this.#enqueue(publication, match, keepsRetain(publication, match), false)
       this.forget(position)
@@ -239,6 +239,7 @@ export abstract class SessionDelivery extends SessionSending {
     const { subscriptionIdentifiers, group, filter } = match
     const target = group === undefined || filter === undefined ? undefined : { group, filter }
     if (!this.makeRoom(queue, byteCount, publication.isBacklog)) {
+      this.discard('full', publication)
       this.existingHistory?.arrival?.noteRemoved({ publication, target })
       return false
     }

@@ -6,6 +6,7 @@ import type { Backlog } from '../../../core/disk-share.ts'
 import { bytesMaxWithExpired, messagesMaxWithExpired } from '../../../core/expiry/expiry-sweeper.ts'
 import type { ClientId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
+import type { DiscardReason } from '../../../core/losses/discard-reasons.ts'
 import type {
   DepartureMark,
   QueuedId,
@@ -16,6 +17,7 @@ import { queuedBytes, type Publication } from '../../../core/publication.ts'
 import { loggedName } from '../client-warning.ts'
 import { DeliveryQueue, PACKET_IDS } from './delivery-queue.ts'
 import type { MqttServices } from '../mqtt-services.ts'
+import { countDiscards } from '../mqtt-stats.ts'
 import { TRIM_STEP_MESSAGES } from './queue-trimmer.ts'
 import type { SweptMessage } from './message-expiry.ts'
 import type { SessionClient } from './session-client.ts'
@@ -189,8 +191,8 @@ export abstract class SessionQueue implements Backlog {
   }
 
   /**
-   * Applies the queue limits and the drop policy. Returns false if the new message is dropped. A message that `isBacklog` may exceed the
-   * limits, because it was acknowledged when another queue had room for it.
+   * Applies the queue limits and the drop policy. Returns false if the caller must discard the new message. A message that `isBacklog` may
+   * exceed the limits, because it was acknowledged when another queue had room for it.
    */
   protected makeRoom(queue: DeliveryQueue, byteCount: number, isBacklog = false): boolean {
     const { slow, room, trimmer, options } = this.services
@@ -212,15 +214,18 @@ export abstract class SessionQueue implements Backlog {
         trimmer.add(this)
         return true
       }
-      const dropped = keepsNew
-        ? queue.dropFirstFrom(this.isClient ? queue.unacknowledgedBelow : 0)
-        : undefined
+      const start = this.isClient ? queue.unacknowledgedBelow : 0
+      const [firstInMemory] = keepsNew ? queue.waitingFrom(start, 1) : []
+      const dropped = keepsNew ? queue.dropFirstFrom(start) : undefined
       // All other messages are in flight. The newest may still wait behind them, so that the client ends with it.
       if (keepsNew && dropped === undefined && this.isClient) return true
-      this.countDrop('droppedQueueFull')
       slow.dropped(this)
       if (dropped === undefined) return false
-      this.forget(dropped)
+      this.discardAt(
+        dropped,
+        'full',
+        firstInMemory?.position === dropped ? firstInMemory.publication : undefined,
+      )
     }
     return true
   }
@@ -246,9 +251,29 @@ export abstract class SessionQueue implements Backlog {
     return isDefault && !this.isJournaled && this.services.slow.disconnect(this)
   }
 
-  countDrop(cause: `dropped${'Denied' | 'Expired' | 'Outdated' | 'QueueFull' | 'TooLarge'}`): void {
-    this.services.stats[cause]++
-    this.droppedDeliveries++
+  /** Reports a message that the client will not get. Every discarded delivery passes through here, until the session ends. */
+  discard(reason: DiscardReason, publication: Publication | undefined, wasSent = false): void {
+    const { stats, discards } = this.services
+    countDiscards(stats, reason, 1)
+    if (reason !== 'offline') this.droppedDeliveries++
+    const isStored = this.isJournaled && publication?.qos !== 0 && reason !== 'too-slow'
+    discards.report({
+      kind: 'session',
+      name: this.clientId,
+      reason,
+      publication,
+      count: 1,
+      wasSent,
+      isStored,
+    })
+  }
+
+  /** Like `discard`, for a message that has left the queue, and is still in the journal. */
+  discardAt(position: number, reason: DiscardReason, publication?: Publication, wasSent = false): void {
+    this.services.journal.atomically(() => {
+      this.discard(reason, publication, wasSent)
+      this.forget(position)
+    })
   }
 
   /** Deletes a message that has left the queue from the journal. */
@@ -267,14 +292,15 @@ export abstract class SessionQueue implements Backlog {
   dropExpired(messages: readonly SweptMessage[]): number {
     const { queue } = this
     const sizeBefore = queue.size
-    for (const message of messages) {
-      // A delivery to a client that has begun must be completed [MQTT-4.3.3-7].
-      if (this.isClient && queue.mayBeSent(message.position)) continue
-      if (!queue.drop(message.position, message.bytes)) continue
-      this.forget(message.position)
-      this.existingHistory?.arrival?.noteRemoved(message)
-      this.countDrop('droppedExpired')
-    }
+    this.services.journal.atomically(() => {
+      for (const message of messages) {
+        // A delivery to a client that has begun must be completed [MQTT-4.3.3-7].
+        if (this.isClient && queue.mayBeSent(message.position)) continue
+        if (!queue.drop(message.position, message.bytes)) continue
+        this.discardAt(message.position, 'expired', message.publication)
+        this.existingHistory?.arrival?.noteRemoved(message)
+      }
+    })
     const count = sizeBefore - queue.size
     if (count > 0) this.pump()
     return count
@@ -307,7 +333,8 @@ export abstract class SessionQueue implements Backlog {
     // A durable queue accepts new messages without knowing the size of its older backlog, which they must not displace.
     const isExempt = wasQueued && !this.isClient
     if (isExempt) this.watchIfLarge()
-    else if (!this.makeRoom(queue, queuedBytes(record.publication), this.sharesDisk)) return
+    else if (!this.makeRoom(queue, queuedBytes(record.publication), this.sharesDisk))
+      return this.discard('full', record.publication)
     const place = this.#placeFor(record.position, gap) ?? queue.nextPosition
     this.insert(place === record.position ? record : { ...record, position: place })
   }

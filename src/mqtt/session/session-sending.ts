@@ -39,7 +39,10 @@ export abstract class SessionSending extends SessionQueue {
   /** Sends a live message at QoS 0, at once unless it must wait for an older message of its topic. Returns false if it is dropped. */
   protected sendQos0InOrder(publication: Publication, match: LocalMatch): boolean {
     const client = this.attachedClient
-    if (client === undefined) return false
+    if (client === undefined) {
+      this.discard('offline', publication)
+      return false
+    }
     if (this.#mustWait(client, publication, match) && this.#delayQos0(client, publication, match)) return true
     return this.sendQos0(publication, match, keepsRetain(publication, match))
   }
@@ -86,7 +89,7 @@ export abstract class SessionSending extends SessionQueue {
     if (waiting.isEmpty) client.waitingQos0 = undefined
     for (const { publication, match } of due) {
       if (!this.mayStillSend(publication, match.group)) continue
-      if (this.#isOvertaken(publication, match)) this.countDrop('droppedOutdated')
+      if (this.#isOvertaken(publication, match)) this.discard('outdated', publication)
       else if (
         this.sendQos0(publication, match, keepsRetain(publication, match)) &&
         match.group === undefined
@@ -108,8 +111,8 @@ export abstract class SessionSending extends SessionQueue {
 
   /** For a QoS 0 message that has waited. Counts a drop if it has expired, or the client may no longer read it. */
   protected mayStillSend(publication: Publication, group?: string): boolean {
-    if (this.isExpired(publication)) this.countDrop('droppedExpired')
-    else if (!this.mayRead(publication.topic, group)) this.countDrop('droppedDenied')
+    if (this.isExpired(publication)) this.discard('expired', publication)
+    else if (!this.mayRead(publication.topic, group)) this.discard('denied', publication)
     else return true
     return false
   }
@@ -137,25 +140,25 @@ export abstract class SessionSending extends SessionQueue {
     if (gate === undefined) return this.#writeNow(publication, options, retain)
     const { topic } = publication
     if (gate.isFullFor(topic)) {
-      this.countDrop('droppedQueueFull')
+      this.discard('full', publication)
       return false
     }
     if (gate.decide(topic) === true) return this.#writeNow(publication, options, retain)
     const release = (mayReceive: boolean): void => {
-      if (!mayReceive) this.countDrop('droppedDenied')
+      if (!mayReceive) this.discard('denied', publication)
       else if (this.readGate === gate && this.mayStillSend(publication, options.group))
         this.#writeNow(publication, options, retain)
     }
     if (gate.hold(topic, heldBytesOf(publication), release)) return true
-    this.countDrop('droppedDenied')
+    this.discard('denied', publication)
     return false
   }
 
   #writeNow(publication: Publication, options: IdentifiedCopy, retain: boolean): boolean {
-    const isSent = this.client?.sendUnacknowledged(publication, retain, options) === true
-    if (isSent) this.services.stats.publishesSent++
-    else if (this.attachedClient !== undefined) this.droppedDeliveries++
-    return isSent
+    const outcome = this.client?.sendUnacknowledged(publication, retain, options) ?? 'offline'
+    if (outcome === 'sent') this.services.stats.publishesSent++
+    else this.discard(outcome, publication)
+    return outcome === 'sent'
   }
 
   /** Fast path: sends a new QoS 1 message, bypassing the waiting list. Returns false if it must be queued instead. */
@@ -171,8 +174,9 @@ export abstract class SessionSending extends SessionQueue {
     if (client.sendAcknowledged(message, publication)) {
       this.services.stats.publishesSent++
     } else {
-      this.countDrop('droppedTooLarge')
-      this.#complete(message)
+      queue.complete(message)
+      this.discardAt(message.position, 'too-large', publication)
+      this.pump()
     }
     return true
   }
@@ -251,8 +255,7 @@ export abstract class SessionSending extends SessionQueue {
         this.#dropDenied(message, client)
       } else if (!(message.duplicate && this.isClient) && this.isExpired(publication)) {
         // Drop it [MQTT-3.3.2-5], unless it is a retransmission to a client [MQTT-4.3.3-7]. A durable queue always sends a new PUBLISH.
-        this.countDrop('droppedExpired')
-        this.forget(queue.dropNext())
+        this.discardAt(queue.dropNext(), 'expired', publication, message.duplicate)
       } else if (
         !message.duplicate &&
         message.isCopy !== true &&
@@ -267,8 +270,7 @@ export abstract class SessionSending extends SessionQueue {
         if (this.isClient && message.target === undefined)
           this.services.repeats.sentFromQueue(this, publication, message)
       } else {
-        this.countDrop('droppedTooLarge')
-        this.forget(queue.dropNext())
+        this.discardAt(queue.dropNext(), 'too-large', publication, message.duplicate)
       }
     }
   }
@@ -306,11 +308,13 @@ export abstract class SessionSending extends SessionQueue {
   }
 
   /** A QoS 2 message that the client may have needs a PUBREL, or the next message with its packet identifier would pass for a duplicate. */
-  #dropDenied({ qos, duplicate, position }: QueuedMessage, client: SessionClient): void {
-    this.countDrop('droppedDenied')
-    if (qos < 2 || !duplicate) return this.forget(this.queue.dropNext())
+  #dropDenied({ qos, duplicate, position, publication }: QueuedMessage, client: SessionClient): void {
+    if (qos < 2 || !duplicate) return this.discardAt(this.queue.dropNext(), 'denied', publication, duplicate)
     this.queue.markSent()
-    this.release(packetIdOf(position))
+    this.services.journal.atomically(() => {
+      this.discard('denied', publication, true)
+      this.release(packetIdOf(position))
+    })
     client.sendRelease(packetIdOf(position))
   }
 

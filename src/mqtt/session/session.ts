@@ -400,9 +400,9 @@ export class Session extends SessionDelivery implements LocalDelivery {
     this.#reviewSubscriptions()
   }
 
-  /** Returns the messages that go to other shared-subscription members if the session ends now. Call it after `detach`. */
+  /** Returns the messages that the session leaves behind if it ends now. Call it after `detach`. */
   orphanedMessages(): SessionOrphans {
-    return orphansOf(this.existingQueue, this.isDeparting ? this.offeredBelow : 0)
+    return orphansOf(this.existingQueue, this.isDeparting ? this.offeredBelow : undefined)
   }
 
   /** Keeps the session on this node after a migration that did not complete, if any. The caller stores the record. */

@@ -2,7 +2,7 @@ import type { Publication } from '../../../core/publication.ts'
 import { localTopic } from '../../../core/directory/tenant-names.ts'
 import { PublishSender } from '../connection/publish-sender.ts'
 import type { QueuedMessage } from '../session/delivery-queue.ts'
-import type { IdentifiedCopy } from '../session/session-client.ts'
+import type { IdentifiedCopy, Qos0Outcome } from '../session/session-client.ts'
 import { withTopic } from '../delayed/delayed-ingress.ts'
 
 /** Sends messages under the tenant's local topics. It never sends one from outside the tenant, whatever the session holds. */
@@ -14,9 +14,13 @@ export class TenantSender extends PublishSender {
     this.#tenant = tenant
   }
 
-  override sendUnacknowledged(publication: Publication, retain: boolean, options: IdentifiedCopy): boolean {
+  override sendUnacknowledged(
+    publication: Publication,
+    retain: boolean,
+    options: IdentifiedCopy,
+  ): Qos0Outcome {
     const local = this.#localize(publication)
-    return local !== undefined && super.sendUnacknowledged(local, retain, options)
+    return local === undefined ? 'denied' : super.sendUnacknowledged(local, retain, options)
   }
 
   override sendAcknowledged(message: QueuedMessage, publication: Publication): boolean {

@@ -66,6 +66,7 @@ export function assembleMqtt(
       logger,
       room,
       diskShare,
+      discards: routing.localRouter.discards,
       journal,
       router,
       forwarder,

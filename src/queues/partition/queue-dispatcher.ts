@@ -23,7 +23,7 @@ import { defaultDeadLettersOf } from '../../../core/queues/dead-letter-queue.ts'
 import { queueOfPartition } from '../../../core/queues/queue-partitions.ts'
 import { PauseDetector } from '../../../core/pause-detector.ts'
 import type { QueuedMessage } from '../../mqtt/session/delivery-queue.ts'
-import type { SessionClient } from '../../mqtt/session/session-client.ts'
+import type { Qos0Outcome, SessionClient } from '../../mqtt/session/session-client.ts'
 import { DeliveryCounter } from './delivery-counter.ts'
 import { KeyOrder } from './key-order.ts'
 import { metadataOf } from './message-metadata.ts'
@@ -48,6 +48,9 @@ const TRANSFERS_MAX = 1000
 const DECLINED_MS = 250
 /** After a consumer is lost, its node has this long to report that a message's last allowed delivery (`isLast`) was never made. */
 const DECLINE_GRACE_MS = 1000
+
+/** The reasons for which a connector gives up a message. Its `expired` count includes them all. */
+export type SenderDiscard = 'expired' | 'denied' | 'deleted'
 
 interface DispatcherPorts extends ReadersPorts {
   readonly nodeId: NodeId
@@ -133,7 +136,7 @@ export class QueueDispatcher implements SessionClient {
   settle(
     from: QueueConsumer,
     { queueId, position }: MessageRef,
-    outcome: Outcome | 'expired' | 'failed',
+    outcome: Outcome | 'failed' | SenderDiscard,
   ): void {
     if (this.#readers.acknowledged(from)) return
     const isOwn = queueId === this.#declaration().id
@@ -144,7 +147,7 @@ export class QueueDispatcher implements SessionClient {
       consumer.hasResponded = true
     }
     // A late success counts even if another consumer has the message by now. Other late responses are ignored.
-    if (outcome === 'done' || outcome === 'expired') {
+    if (outcome !== 'again' && outcome !== 'reject' && outcome !== 'failed') {
       if (item !== undefined) this.#complete(item, outcome)
     } else if (consumer !== undefined && item?.holder === consumer) this.#refuse(item, outcome)
     if (consumer !== undefined && isOwn) this.#consumers.responded(consumer, position)
@@ -185,7 +188,7 @@ export class QueueDispatcher implements SessionClient {
   #dropOldest(): boolean {
     const { oldest } = this.#items
     if (oldest === undefined) return false
-    this.#complete(oldest, 'lost')
+    this.#complete(oldest, 'full')
     return true
   }
 
@@ -247,9 +250,8 @@ export class QueueDispatcher implements SessionClient {
     return size * itemBytes >= bytesMax && (size - this.#consumers.heldCount) * itemBytes >= bytesMax
   }
 
-  /** A queue's session sends only at QoS 1. */
-  sendUnacknowledged(): boolean {
-    return false
+  sendUnacknowledged(): Qos0Outcome {
+    throw new Error('a queue sends nothing at QoS 0')
   }
 
   sendAcknowledged({ position }: QueuedMessage, publication: Publication): boolean {
@@ -398,13 +400,19 @@ export class QueueDispatcher implements SessionClient {
     if (item.key === undefined || this.#order.join(item.key, item)) this.#schedule(item, 0)
   }
 
-  #complete(item: Item, how: 'done' | 'transferred' | 'expired' | 'lost'): void {
+  #complete(item: Item, how: 'done' | 'transferred' | 'full' | SenderDiscard): void {
+    const wasSent = item.holder !== undefined && how === 'full'
     this.#consumers.release(item)
     this.#retries.remove(item)
     this.#releaseKey(item)
     this.#items.delete(item.position)
-    if (how !== 'transferred' && how !== 'lost') this.monitor.count(how)
-    this.session.finish(item.position)
+    if (how === 'done') this.monitor.count(how)
+    if (how === 'denied' || how === 'deleted') this.monitor.count('expired')
+    if (how === 'done' || how === 'transferred') return this.session.finish(item.position)
+    this.session.services.journal.atomically(() => {
+      this.session.discard(how, item.publication, wasSent)
+      this.session.finish(item.position)
+    })
   }
 
   /** Releases the item's key, so that the next message with that key can be delivered. */

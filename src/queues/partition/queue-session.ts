@@ -6,6 +6,7 @@ import {
   type NodeId,
 } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
+import type { DiscardReason } from '../../../core/losses/discard-reasons.ts'
 import type { LocalMatch } from '../../../core/ports/routing.ts'
 import type { QueueDeclaration } from '../../../core/ports/queues.ts'
 import type {
@@ -35,7 +36,6 @@ import {
   queueOfPartition,
 } from '../../../core/queues/queue-partitions.ts'
 import type { DeliveryQueue } from '../../mqtt/session/delivery-queue.ts'
-import type { SweptMessage } from '../../mqtt/session/message-expiry.ts'
 import { Session } from '../../mqtt/session/session.ts'
 import { isResizeMarker, isTransferred, parseTarget, type TargetedMessage } from './dead-letter.ts'
 import { EnqueueTimes } from './enqueue-times.ts'
@@ -94,8 +94,8 @@ export class QueueSession extends Session {
   isMember: ((incarnation: Incarnation) => boolean) | undefined
   /** Ids that may arrive twice: of restored messages, refusable ones from a tail, transferred ones, and all after a resize. */
   #recentIds = new RecentIds()
-  /** Messages that the sweep has removed since the last `send`. */
-  #sweptCount = 0
+  /** Messages that have expired since the last `send`. */
+  #expiredCount = 0
 
   constructor(
     clientId: ClientId,
@@ -130,19 +130,12 @@ export class QueueSession extends Session {
     this.onChanged()
   }
 
-  override dropExpired(messages: readonly SweptMessage[]): number {
-    const count = super.dropExpired(messages)
-    this.#sweptCount += count
-    return count
-  }
-
   /** Passes waiting messages to the dispatcher. Returns how many expired ones were discarded since the last call. */
   send(): number {
-    const { stats } = this.services
-    const before = stats.droppedExpired - this.#sweptCount
-    this.#sweptCount = 0
     super.pump()
-    return stats.droppedExpired - before
+    const count = this.#expiredCount
+    this.#expiredCount = 0
+    return count
   }
 
   override get backlogName(): string {
@@ -252,9 +245,11 @@ export class QueueSession extends Session {
     return this.services.journal.enqueue(this.clientId, { ...message, publication })
   }
 
-  override countDrop(cause: Parameters<Session['countDrop']>[0]): void {
-    super.countDrop(cause)
-    if (cause === 'droppedQueueFull') this.droppedCount++
+  override discard(reason: DiscardReason, publication: Publication | undefined, wasSent?: boolean): void {
+    if (reason === 'expired') this.#expiredCount++
+    if (reason === 'full') this.droppedCount++
+    const isLog = reason === 'full' && this.#declaration()?.usage === 'streamed'
+    super.discard(isLog ? 'trimmed' : reason, publication, wasSent)
   }
 
   protected override insert(record: QueuedRecord): void {
@@ -453,10 +448,8 @@ export class QueueSession extends Session {
     const { room } = this.services
     const { id } = publication
     const isAtShare = this.queue.byteCount >= this.shareBytes
-    if (publication.qos === 0 && (room.isFull || isAtShare || this.#isDelayFull(publication))) {
-      this.countDrop('droppedQueueFull')
-      return
-    }
+    if (publication.qos === 0 && (room.isFull || isAtShare || this.#isDelayFull(publication)))
+      return this.discard('full', publication)
     if (isAtShare && !this.refusesPublishers) this.services.slow.pauseFor(this)
     const declaration = this.#declaration() ?? this.declaredAs
     const kept = publication.qos === 0 ? queuedCopyOf(publication) : publication
@@ -464,8 +457,7 @@ export class QueueSession extends Session {
     const maxBytes = this.#isTrimmed ? this.admittedBytesMax(this.queue) : Infinity
     const isOverfull = bytes <= maxBytes && this.queue.byteCount + bytes > maxBytes
     const mustDrop = isOverfull && !this.fitsWithoutExpired(bytes)
-    while (mustDrop && this.queue.byteCount + bytes > maxBytes && this.dropOldest())
-      this.countDrop('droppedQueueFull')
+    while (mustDrop && this.queue.byteCount + bytes > maxBytes) if (!this.dropOldest()) break
     if (this.#mark !== undefined && this.queue.nextPosition >= this.#mark.positionsTo)
       this.open(this.#mark.declaration)
     const { nextPosition } = this.queue

@@ -183,7 +183,7 @@ export class OwnedQueues {
         continue
       }
       this.#orphans.close(name)
-      if (isOver) sessions.held.endOwned(session, 'anew')
+      if (isOver) sessions.held.endOwned(session, 'deleted')
       else if (sessions.isDraining && !sessions.drainKeepsSessions) this.#detach(name, session)
       else if (!session.isClaimed) void this.#claim(name)
       else if (open !== undefined && this.#open.get(name) === open) this.#update(open, declaration)

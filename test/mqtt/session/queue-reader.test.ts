@@ -21,10 +21,8 @@ function message(position: number): QueuedRecord {
   return { position, qos: 1, retain: false, subscriptionIdentifiers: [], publication }
 }
 
-const noDamage = {
-  recoverQueued: () => assert.fail('nothing is missing'),
-  dequeue: () => assert.fail('nothing is lost'),
-}
+const noDamage = { recoverQueued: () => assert.fail('nothing is missing') }
+const discardAt = (): never => assert.fail('nothing is lost')
 
 describe('QueueReader', () => {
   it('reads a stored message again if earlier messages filled the in-memory window during the previous read', async () => {
@@ -41,7 +39,7 @@ describe('QueueReader', () => {
     }
     const journal = { appended: 1, committed: 1, onCommitted: () => undefined, ...noDamage, readQueue }
     const reader = new QueueReader({ journal, clock, logger: silentLogger })
-    const owner = { clientId: 'c', queue, pump: () => undefined }
+    const owner = { clientId: 'c', queue, discardAt, pump: () => undefined }
     reader.read(owner)
     await clock.advance(10)
     assert.deepEqual([reads, queue.storedCount, queue.isReading], [2, 1, false])
@@ -65,7 +63,7 @@ describe('QueueReader', () => {
       const recoverQueued = async (_clientId: string, position: number) => reported.push(position) === 0
       const journal = { appended: 1, committed: 1, onCommitted: () => undefined, readQueue, recoverQueued }
       const reader = new QueueReader({ journal: { ...noDamage, ...journal }, clock, logger: silentLogger })
-      reader.read({ clientId: 'c', queue, pump: () => undefined })
+      reader.read({ clientId: 'c', queue, discardAt, pump: () => undefined })
       await clock.advance(10)
       assert.deepEqual([reported, reads, queue.storedCount], [[], stoppedRead, 1])
     })
@@ -78,7 +76,7 @@ describe('QueueReader', () => {
     const journal = { appended: 1, committed: 1, onCommitted: () => undefined, ...noDamage, readQueue }
     const reader = new QueueReader({ journal, clock, logger: silentLogger })
     const called: string[] = []
-    reader.readBelow({ clientId: 'c', queue, pump: () => undefined }, Infinity, () =>
+    reader.readBelow({ clientId: 'c', queue, discardAt, pump: () => undefined }, Infinity, () =>
       called.push('readBelow'),
     )
     await clock.advance(10)
@@ -98,6 +96,7 @@ describe('QueueReader', () => {
     const journal = { appended: 1, committed: 1, onCommitted: () => undefined, ...noDamage, readQueue }
     new QueueReader({ journal, clock, logger: silentLogger }).read({
       clientId: 'c',
+      discardAt,
       queue,
       pump: () => undefined,
     })

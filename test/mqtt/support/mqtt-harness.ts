@@ -259,6 +259,7 @@ export class MqttHarness {
         },
         room: this.room,
         diskShare: this.diskShare,
+        discards: this.localRouter.discards,
         admission: {
           get isBusy() {
             return isBusy()

@@ -164,7 +164,7 @@ function treatOfflineAsConnected(broker: BrokerNode): void {
 
 /** Drops the orphaned shared-subscription messages of an ended session. */
 function dropOrphanedMessages(): void {
-  Session.prototype.orphanedMessages = () => ({ inMemory: [] })
+  Session.prototype.orphanedMessages = () => ({ shared: [], others: [], sentBelow: 0 })
 }
 
 function ignoreReceiveMaximum(): void {
