@@ -82,7 +82,7 @@ describe('the dashboard in Chromium', function () {
         await page.getByRole('button', { name: 'Continue' }).click()
       }
       await page.getByText('Signed in as wall, a viewer').waitFor()
-      await page.getByText('The node accepts clients').waitFor()
+      await page.getByText(/^node-\d accepts clients/).waitFor()
       for (const name of ['Switch to etcd', 'Drain'])
         assert.equal(await page.getByRole('button', { name, exact: true }).isDisabled(), true)
       const client = await guarded.connect(0, 'safe')
@@ -289,7 +289,7 @@ describe('the dashboard in Chromium', function () {
         pump.publish('a/'.repeat(200), 'too deep', { qos: 1 })
         await gone
         await goTo('Clients')
-        await page.getByLabel('Client id or prefix').fill(clientId)
+        await page.getByLabel('Client id, or part of it').fill(clientId)
         await press('Open client')
         await row('disconnected', 'topic has too many levels').waitFor()
         await row('publish denied', '$SYS/uptime').waitFor()
@@ -305,7 +305,7 @@ describe('the dashboard in Chromium', function () {
           await closed
         }
         await goTo('Clients')
-        await page.getByLabel('Client id or prefix').fill('visitor')
+        await page.getByLabel('Client id, or part of it').fill('visitor')
         await press('Open client')
         await gone('Disconnect')
         await gone('Ban')
@@ -339,7 +339,8 @@ describe('the dashboard in Chromium', function () {
         await page.getByText('"on": "<script>alert(1)</script>"').waitFor()
         await press('Delete')
         await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click()
-        await row('deleted').waitFor()
+        await page.getByText('This topic has no retained message.').waitFor()
+        await row('site/<b>lamp</b>').waitFor({ state: 'detached' })
       })
 
       it('creates a queue, shows its messages and republishes them', async () => {
@@ -382,8 +383,8 @@ describe('the dashboard in Chromium', function () {
         await consumer.subscribeAsync(`$queue/${name}`, { qos: 1 })
         await consumer.publishAsync(`$queue/${name}/1`, 'poison', { qos: 1 })
         await goTo('Queues')
-        while (!(await row('poison', `from ${name}`).isVisible()))
-          await Promise.all([page.waitForResponse(/messages$/), press(dead)])
+        await press(dead)
+        await row('poison', `from ${name}`).waitFor()
         await consumer.endAsync()
         await press('Redrive dead letters')
         await press('Redrive')
@@ -529,9 +530,9 @@ describe('the dashboard in Chromium', function () {
         await page.getByLabel(/^Node/).selectOption('node-2')
         await press('Drain')
         await page.getByRole('dialog').getByRole('button', { name: 'Drain' }).click()
-        await page.getByText('The node is drained and can be stopped.').waitFor()
+        await page.getByText('node-2 is drained and can be stopped.').waitFor()
         await press('Cancel drain')
-        await page.getByText('The node accepts clients').waitFor()
+        await page.getByText(/^node-\d accepts clients/).waitFor()
       })
     })
   }

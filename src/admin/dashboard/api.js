@@ -2,6 +2,11 @@
 
 /** @typedef {{ node?: string | undefined, method?: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE', body?: object }} Question */
 
+const READ_TIMEOUT_MS = 15_000
+/** Short, so that an unresponsive member does not hold up the rest of the page. */
+const MEMBER_READ_TIMEOUT_MS = 4000
+/** A redrive responds only when it has finished. */
+const CHANGE_TIMEOUT_MS = 300_000
 const KEY = 'grapevine-token'
 const WRONG_TOKEN = 'The node refused this token. Check it and try again.'
 const TENANT_TOKEN = 'A tenant token works only with commands and the API. Enter an operator or viewer token.'
@@ -20,6 +25,16 @@ export function acceptLoginLink() {
   storeToken(token)
   history.replaceState(null, '', '#/')
   return true
+}
+
+export function storedToken() {
+  return sessionStorage.getItem(KEY)
+}
+
+/** Forgets the token. Reloading removes the data that the page has fetched with it. */
+export function signOut() {
+  sessionStorage.removeItem(KEY)
+  location.reload()
 }
 
 /** @param {string} token */
@@ -51,12 +66,16 @@ async function askForToken(reason) {
  * @returns {Promise<T>}
  */
 export async function ask(path, { node, method = 'GET', body } = {}) {
-  const token = sessionStorage.getItem(KEY)
+  const token = storedToken()
   const prefix = node === undefined ? '' : `nodes/${encodeURIComponent(node)}/`
+  const readTimeoutMs = node === undefined ? READ_TIMEOUT_MS : MEMBER_READ_TIMEOUT_MS
+  const signal = AbortSignal.timeout(method === 'GET' ? readTimeoutMs : CHANGE_TIMEOUT_MS)
   let response
+  let text
   try {
     response = await fetch(`${prefix}${path}`, {
       method,
+      signal,
       redirect: 'manual',
       headers: {
         // With this header, oauth2-proxy responds with 401 instead of its sign-in page.
@@ -66,18 +85,21 @@ export async function ask(path, { node, method = 'GET', body } = {}) {
       },
       ...(body === undefined ? {} : { body: JSON.stringify(body) }),
     })
+    text = await response.text()
   } catch {
     const advice = method === 'GET' ? 'Retrying.' : 'Check whether the request took effect, and try again.'
+    if (node !== undefined && signal.aborted)
+      throw new Error(`No response from ${node}. ${advice}`, { cause: 504 })
     throw new Error(`This node is not responding. ${advice}`)
   }
   if (response.ok) {
     mayReload = true
     /** @type {unknown} */
-    const answer = await response.json()
+    const answer = JSON.parse(text)
     return /** @type {T} */ (answer)
   }
   const { status } = response
-  const message = await errorMessageOf(response)
+  const message = errorMessageOf(text)
   // A sign-on proxy whose session has ended. Only a navigation can reach its sign-in page.
   if (response.type === 'opaqueredirect' || (status === 401 && message === undefined)) {
     if (mayReload) location.reload()
@@ -88,7 +110,7 @@ export async function ask(path, { node, method = 'GET', body } = {}) {
   const isJwtFromProxy = token === null && message?.startsWith('the JWT') === true
   if (status === 401 && !isJwtFromProxy) {
     // If another token has been entered since this request was sent, try that one first.
-    if (sessionStorage.getItem(KEY) === token) await (asking ??= askForToken(token ? WRONG_TOKEN : ''))
+    if (storedToken() === token) await (asking ??= askForToken(token ? WRONG_TOKEN : ''))
     return await ask(path, { node, method, ...(body === undefined ? {} : { body }) })
   }
   if (status === 403 && message?.startsWith('a tenant token') === true) {
@@ -99,9 +121,18 @@ export async function ask(path, { node, method = 'GET', body } = {}) {
   throw new Error(message ?? `The node responded with HTTP ${status}.`, { cause: status })
 }
 
-/** Returns undefined if the response is not one of the node's errors. @param {Response} response */
-async function errorMessageOf(response) {
-  /** @type {unknown} */
-  const answer = await response.json().catch(() => undefined)
-  return /** @type {{ error?: { message?: string } } | undefined} */ (answer)?.error?.message
+/** Returns the HTTP status of an error from `ask`; undefined if the node did not respond. @param {unknown} error */
+export function statusOf(error) {
+  return error instanceof Error && typeof error.cause === 'number' ? error.cause : undefined
+}
+
+/** Returns undefined if the body is not one of the node's errors. @param {string} body */
+function errorMessageOf(body) {
+  try {
+    /** @type {unknown} */
+    const answer = JSON.parse(body)
+    return /** @type {{ error?: { message?: string } }} */ (answer).error?.message
+  } catch {
+    return undefined
+  }
 }

@@ -1,16 +1,27 @@
 // @ts-check
 /** @import { CallerView } from '../../schemas/admin/status.ts' */
 /** @import { Child } from './dom.js' */
-import { ask } from './api.js'
-import { element } from './dom.js'
+import { ask, storedToken } from './api.js'
+import { element, part } from './dom.js'
 
 let isViewer = false
+/** The token whose role is known. @type {string | null | undefined} */
+let knownToken
 
-/** Fetches the user's role. Returns the notice to show to a viewer or after single sign-on, or an empty string. */
-export async function loadRole() {
+/** Shows who is signed in. Resolves with true at first, and after the user has entered another token. */
+export async function updateCaller() {
+  if (knownToken === storedToken()) return false
   /** @type {CallerView} */
-  const { name, role, subject } = await ask('api/v1/whoami')
-  isViewer = role === 'viewer'
+  const caller = await ask('api/v1/whoami')
+  knownToken = storedToken()
+  isViewer = caller.role === 'viewer'
+  part('role').textContent = roleNotice(caller)
+  part('sign-out').hidden = knownToken === null
+  return true
+}
+
+/** @param {CallerView} caller */
+function roleNotice({ name, subject }) {
   if (subject !== undefined)
     return `Signed in as ${name}, ${isViewer ? 'a viewer with read-only access' : 'an operator'}.`
   return isViewer

@@ -2,13 +2,13 @@
 /** @import { RemovedView, SessionContentsView, SessionDetailsView } from '../../schemas/admin/sessions.ts' */
 /** @import { Child } from './dom.js' */
 /** @import { Page } from './page.js' */
+import { button, confirmed } from './actions.js'
 import { ask } from './api.js'
 import { operatorControls } from './caller.js'
-import { clientControls, clientHistory } from './client-history.js'
+import { clientControls } from './client-controls.js'
+import { clientHistory } from './client-history.js'
 import {
   amount,
-  button,
-  confirmed,
   counted,
   duration,
   element,
@@ -19,33 +19,24 @@ import {
   table,
   untrusted,
 } from './dom.js'
+import { LiveView } from './live-view.js'
 import { payloadCell } from './payload.js'
 
 const NEVER_EXPIRES = 0xffff_ffff
 
 /** One client's session, subscriptions, messages and history. @param {HTMLElement} main @param {string} clientId @returns {Page} */
 export function clientPage(main, clientId) {
-  const [controls, session, history] = [element('div'), element('div'), element('div')]
-  const refresh = async () => {
-    await Promise.all([
-      clientControls(clientId, () => void refresh()).then(found => controls.replaceChildren(found)),
-      fetchSession(clientId).then(found => session.replaceChildren(...sessionParts(found, refresh))),
-      clientHistory(clientId).then(found => history.replaceChildren(...found)),
-    ])
-  }
+  const { buttons, ban } = clientControls(clientId)
+  const views = [
+    ban,
+    new LiveView(async () => sessionParts(await fetchSession(clientId))),
+    new LiveView(() => clientHistory(clientId)),
+  ]
   main.append(
-    element(
-      'div',
-      { class: 'line title' },
-      element('h2', {}, 'Client ', untrusted(clientId)),
-      button('Refresh', () => void refresh()),
-      controls,
-    ),
-    session,
-    history,
+    element('div', { class: 'line title' }, element('h2', {}, 'Client ', untrusted(clientId)), buttons),
+    ...views.map(view => view.place),
   )
-  void refresh()
-  return { update: () => undefined }
+  return { update: () => Promise.all(views.map(view => view.update())) }
 }
 
 /**
@@ -65,8 +56,8 @@ async function fetchSession(clientId) {
   return await fromOwner.catch(() => ({ ...found, unresponsive: [owner.nodeId] }))
 }
 
-/** @param {SessionDetailsView} session @param {() => Promise<void>} refresh */
-function sessionParts({ clientId, owner, local, contents, connection, will, unresponsive = [] }, refresh) {
+/** @param {SessionDetailsView} session */
+function sessionParts({ clientId, owner, local, contents, connection, will, unresponsive = [] }) {
   if (owner === null)
     return [element('p', {}, 'No session has that client id. It has ended or never existed.')]
   const expirySeconds = (local ?? owner).expiryIntervalSeconds
@@ -100,7 +91,7 @@ function sessionParts({ clientId, owner, local, contents, connection, will, unre
     return [summary, missingData({ unresponsive }, 'Subscriptions and messages are missing.')]
   const { subscriptions = [], inflight = [], queued = [] } = contents ?? {}
   /** @param {string} text @param {() => Promise<void>} act */
-  const control = (text, act) => operatorControls(button(text, () => void act().then(refresh)))
+  const control = (text, act) => operatorControls(button(text, act))
   return [
     summary,
     element(
@@ -130,7 +121,7 @@ async function deleteSession(clientId) {
   const path = `api/v1/session?${new URLSearchParams({ clientId })}`
   /** @type {RemovedView} */
   const { subscriptions, queued } = await ask(`${path}&dryRun=true`, { method: 'DELETE' })
-  const question = `Delete this session with ${counted(subscriptions, 'subscription')} and ${counted(queued, 'queued message')}? The client is disconnected, and its will is published.`
+  const question = `Delete this session with ${counted(subscriptions, 'subscription')} and ${counted(queued, 'queued message')}, and whatever arrives until then? The client is disconnected, and its will is published.`
   if (await confirmed(question, 'Delete', clientId)) await ask(path, { method: 'DELETE' })
 }
 

@@ -1,20 +1,21 @@
 // @ts-check
 /** @import { SortedSessionsView } from '../../schemas/admin/sorted-sessions.ts' */
 /** @import { Page } from './page.js' */
+import { button, submitted } from './actions.js'
+import { pager, param, paramInput, params, paramSelect, setParams } from './address.js'
 import { ask } from './api.js'
 import {
   amount,
-  button,
   choices,
   clientHash,
   clientLink,
   counted,
   element,
   missingData,
-  submitted,
   table,
   untrusted,
 } from './dom.js'
+import { ScanView } from './live-view.js'
 import { NodeChoice } from './node-choice.js'
 import { refusalList } from './refusal-list.js'
 
@@ -27,74 +28,31 @@ const STATES = {
   limited: { limited: 'true' },
 }
 
+const FIRST_PAGE = { after: [] }
+
 /** Lists the sessions of one node or all nodes, a page at a time. @param {HTMLElement} main @returns {Page} */
 export function clientsPage(main) {
-  const choice = new NodeChoice('Node', 'All nodes')
-  const prefix = element('input', { type: 'search', autocomplete: 'off' })
-  const user = element('input', { type: 'search', autocomplete: 'off' })
-  const address = element('input', { type: 'search', autocomplete: 'off', placeholder: '10.0.0.0/8' })
+  const choice = new NodeChoice('Node', { allText: 'All nodes', resets: FIRST_PAGE })
+  const text = paramInput('text')
+  const user = paramInput('user')
+  const address = paramInput('address', { type: 'search', placeholder: '10.0.0.0/8' })
   const state = choices({ any: 'Any', connected: 'Connected', offline: 'Offline', limited: 'Rate-limited' })
   const sort = choices({ clientId: 'Client id', queued: 'Longest backlog', dropped: 'Most dropped' })
-  const position = element('span', { role: 'status' })
-  const previous = button('Previous page', () => void show(queries.slice(0, -1)))
-  const next = button('Next page', () => void show([...queries, nextQuery]))
-  const [missing, list] = [element('div', { 'aria-live': 'polite' }), element('div')]
-  /** The queries of all pages up to the one that is shown. @type {Record<string, string>[]} */
-  let queries = []
-  /** @type {Record<string, string>} */
-  let nextQuery = {}
-  /** Identifies the latest request, so that late responses to earlier ones are ignored. */
-  let requestNumber = 0
+  const refusals = refusalList()
+  const list = new ScanView(() => sessionList(sort.value))
 
-  async function search() {
-    const query = {
-      prefix: prefix.value,
-      limit: String(PAGE_SESSIONS),
-      sort: sort.value,
-      ...STATES[state.value],
-      ...(user.value !== '' && { user: user.value }),
-      ...(address.value !== '' && { address: address.value.trim() }),
-      ...(choice.node !== undefined && { node: choice.node }),
-    }
-    await show([query])
-  }
-
-  /** @param {typeof queries} wanted */
-  async function show(wanted) {
-    const number = ++requestNumber
-    position.textContent = 'Searching…'
-    try {
-      /** @type {SortedSessionsView} */
-      const page = await ask(`api/v1/sorted-sessions?${new URLSearchParams(wanted.at(-1))}`)
-      if (number !== requestNumber) return
-      const { sessions, offset, total } = page
-      queries = wanted
-      nextQuery = queryAfter(sessions.at(-1), wanted[0])
-      previous.disabled = queries.length === 1
-      next.disabled = offset + sessions.length >= total
-      position.textContent = positionText(page)
-      missing.replaceChildren(missingData(page, 'The list is incomplete.'))
-      list.replaceChildren(sessions.length === 0 ? '' : sessionTable(sessions))
-    } catch (error) {
-      if (number !== requestNumber) return
-      previous.disabled = next.disabled = true
-      for (const part of [position, missing, list]) part.replaceChildren()
-      throw error
-    }
-  }
-
+  const search = () =>
+    void setParams({ text: text.value, user: user.value, address: address.value.trim(), ...FIRST_PAGE })
   const find = () => {
-    if (prefix.value === '') prefix.focus()
-    else location.hash = clientHash(prefix.value)
+    if (text.value === '') text.focus()
+    else location.hash = clientHash(text.value)
   }
-  previous.disabled = next.disabled = true
-  for (const select of [choice.select, state, sort]) select.addEventListener('change', () => void search())
   main.append(
-    refusalList(),
+    refusals.place,
     element(
       'form',
       { class: 'line', onsubmit: submitted(search) },
-      element('label', { class: 'grow' }, 'Client id or prefix', prefix),
+      element('label', { class: 'grow' }, 'Client id, or part of it', text),
       element('label', {}, 'User', user),
       element('label', {}, 'IP address or network', address),
       element('button', {}, 'Search'),
@@ -104,30 +62,44 @@ export function clientsPage(main) {
       'div',
       { class: 'line' },
       choice.label,
-      element('label', {}, 'State', state),
-      element('label', {}, 'Sort by', sort),
-      element('div', { class: 'pager' }, position, previous, next),
+      element('label', {}, 'State', paramSelect('state', state, FIRST_PAGE)),
+      element('label', {}, 'Sort by', paramSelect('sort', sort, FIRST_PAGE)),
     ),
-    missing,
-    list,
+    list.place,
   )
   return {
     async update(status) {
       choice.update(status)
-      // Repeats the first search until it succeeds. `position` has a text while a search is running.
-      if (queries.length === 0 && position.textContent === '') await search()
+      list.update()
+      await refusals.update()
     },
   }
 }
 
-/** @param {SortedSessionsView['sessions'][number] | undefined} last @param {Record<string, string>} query */
-function queryAfter(last, query = {}) {
-  if (last === undefined) return query
-  return {
-    ...query,
-    after: last.clientId,
-    afterValue: String(query['sort'] === 'dropped' ? (last.dropped ?? 0) : last.queued),
+/** The address has an `after` for each earlier page: the sorted value and the client id of its last session. @param {string} sort */
+async function sessionList(sort) {
+  const query = new URLSearchParams({ limit: String(PAGE_SESSIONS), sort, ...STATES[param('state')] })
+  for (const name of ['text', 'user', 'address', 'node']) if (param(name) !== '') query.set(name, param(name))
+  const trail = params().getAll('after')
+  const [afterValue, after] = trail.at(-1)?.split(/:(.*)/s) ?? []
+  if (afterValue !== undefined && after !== undefined) {
+    query.set('after', after)
+    query.set('afterValue', afterValue)
   }
+  /** @type {SortedSessionsView} */
+  const page = await ask(`api/v1/sorted-sessions?${query}`)
+  const { sessions, offset, total } = page
+  const last = offset + sessions.length < total ? sessions.at(-1) : undefined
+  const end = last && `${sort === 'dropped' ? (last.dropped ?? 0) : last.queued}:${last.clientId}`
+  return [
+    missingData(page, 'The list is incomplete.'),
+    pager(
+      positionText(page),
+      trail.length > 0 && { after: trail.slice(0, -1) },
+      end !== undefined && { after: [...trail, end] },
+    ),
+    sessions.length === 0 ? '' : sessionTable(sessions),
+  ]
 }
 
 /** @param {SortedSessionsView} page */

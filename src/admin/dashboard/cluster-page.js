@@ -4,6 +4,7 @@
 /** @import { StatsView } from '../../schemas/admin/stats.ts' */
 /** @import { NodeStatusView } from '../../schemas/admin/status.ts' */
 /** @import { Page } from './page.js' */
+import { paramSelect } from './address.js'
 import { ask } from './api.js'
 import { Chart } from './chart.js'
 import {
@@ -19,6 +20,7 @@ import {
   size,
   table,
 } from './dom.js'
+import { redraw } from './redraw.js'
 import { runbookLink } from './runbook-page.js'
 
 const LOOP_DELAY_WARNING_MS = 250
@@ -48,10 +50,7 @@ export function clusterPage(main) {
   const messages = new Chart('Messages per second, all nodes', ['from clients', 'to clients', 'dropped'])
   const spread = new Chart('Subscription propagation time, ms', ['99th percentile'], true)
   const connections = new Chart('Connections, all nodes', ['open connections'])
-  const range = choices({ '10m': '10 minutes', '1h': '1 hour', '24h': '24 hours' })
-  /** @type {NodeStatusView | undefined} */
-  let latest
-  range.addEventListener('change', () => void (latest && page.update(latest)))
+  const range = paramSelect('range', choices({ '10m': '10 minutes', '1h': '1 hour', '24h': '24 hours' }))
   main.append(
     warnings,
     missing,
@@ -63,19 +62,18 @@ export function clusterPage(main) {
     element('h2', {}, 'Recent events'),
     events,
   )
-  /** @type {Page} */
-  const page = {
+  return {
     async update(status) {
-      latest = status
       const requestedRange = range.value
       /** @type {[Promise<StatsView>, Promise<HealthView>, Promise<ModeStatusView>]} */
       const requests = [ask(`api/v1/stats?range=${requestedRange}`), ask('api/v1/health'), ask('api/v1/mode')]
       const [stats, health, mode] = await Promise.all(requests)
       if (range.value !== requestedRange) return
-      warnings.replaceChildren(...health.warnings.map(warningText))
+      redraw(warnings, health.warnings.map(warningText))
       const cluster = withCurrentCounts(status, health)
       const { intervalMs, history } = stats
-      missing.replaceChildren(
+      redraw(
+        missing,
         missingData(stats, 'Message rates and resource use there are missing.'),
         history.connections === undefined
           ? element('p', { class: 'missing' }, 'Connections are charted once all nodes are upgraded.')
@@ -85,9 +83,9 @@ export function clusterPage(main) {
       messages.show(intervalMs, [history.received, history.sent, history.dropped], marks)
       connections.show(intervalMs, [history.connections ?? []], marks)
       spread.show(intervalMs, [history.propagationMs], marks)
-      tiles.replaceChildren(...summary(cluster, health.warnings, stats, mode))
-      nodes.replaceChildren(nodeTable(cluster, health.warnings, stats))
-      events.replaceChildren(eventTable(status))
+      redraw(tiles, summary(cluster, health.warnings, stats, mode))
+      redraw(nodes, nodeTable(cluster, health.warnings, stats))
+      redraw(events, eventTable(status))
     },
     close() {
       messages.close()
@@ -95,7 +93,6 @@ export function clusterPage(main) {
       spread.close()
     },
   }
-  return page
 }
 
 /** Returns a chart mark for the end of each mode switch. @param {NodeStatusView} status */

@@ -1,7 +1,9 @@
 // @ts-check
 /** @import { ConnectorsView, ConnectorView } from '../../schemas/admin/connectors.ts' */
+import { confirmed } from './actions.js'
+import { goToItem } from './address.js'
 import { ask } from './api.js'
-import { confirmed, element } from './dom.js'
+import { element } from './dom.js'
 import { nameInput, openEditor } from './editor.js'
 import { JsonField } from './json-text.js'
 
@@ -29,11 +31,8 @@ export async function loadConnectors() {
   return connectors
 }
 
-/**
- * @param {string | undefined} connectorName Undefined for a new connector.
- * @param {(name: string) => void} onSaved
- */
-export async function editConnector(connectorName, onSaved) {
+/** @param {string} [connectorName] Undefined for a new connector. */
+export async function editConnector(connectorName) {
   const name = nameInput(connectorName)
   const load = async () => {
     const found = (await loadConnectors()).find(connector => connector.name === name.value)
@@ -62,7 +61,7 @@ export async function editConnector(connectorName, onSaved) {
       )
       const body = { definition, id: base ? base.id : null, revision: base?.revision, redact: true }
       await ask(`api/v1/connectors/${encodeURIComponent(name.value)}`, { method: 'PUT', body })
-      onSaved(name.value)
+      goToItem('connectors', name.value)
     },
     load,
     versionOf: ({ id, revision }) => `${id} ${revision}`,

@@ -1,10 +1,23 @@
 // @ts-check
 /** @import { ConnectorTestView, ConnectorView } from '../../schemas/admin/connectors.ts' */
 /** @import { Page } from './page.js' */
+import { button, confirmed } from './actions.js'
+import { itemButton, param } from './address.js'
 import { ask } from './api.js'
 import { operatorControls } from './caller.js'
 import { editConnector, loadConnectors } from './connector-editor.js'
-import { amount, button, duration, element, facts, moment, size, table, untrustedText } from './dom.js'
+import {
+  amount,
+  duration,
+  element,
+  facts,
+  missingItem,
+  moment,
+  size,
+  table,
+  timeOfDay,
+  untrustedText,
+} from './dom.js'
 import { redraw } from './redraw.js'
 
 const STATE_CLASSES = {
@@ -16,17 +29,14 @@ const STATE_CLASSES = {
 }
 const ERROR_HEADINGS = ['last failure', 'error']
 
-/** @param {HTMLElement} main @param {string | null} id The connector to show at first. @returns {Page} */
-export function connectorsPage(main, id) {
+/** @param {HTMLElement} main @returns {Page} */
+export function connectorsPage(main) {
   const list = element('div', { class: 'definitions' })
   const details = element('div', {})
-  const controls = element('div', { 'aria-live': 'polite' })
-  /** @type {string | undefined} */
-  let selected
-  const edit = (/** @type {string | undefined} */ name) =>
-    void editConnector(name, saved => void select(saved))
-  const add = operatorControls(button('Add a connector', () => edit(undefined)))
-  main.append(element('h2', {}, 'Connectors'), element('p', {}, add), list, details, controls)
+  /** The result of the latest connection test, and the definition that it applies to. @type {{ version: string, text: string } | undefined} */
+  let tested
+  const add = operatorControls(button('Add a connector', () => editConnector()))
+  main.append(element('h2', {}, 'Connectors'), element('p', {}, add), list, details)
 
   async function update() {
     const connectors = await loadConnectors()
@@ -40,15 +50,15 @@ export function connectorsPage(main, id) {
             connectors.map(rowOf),
           ),
     )
-    const connector = connectors.find(({ name }) => name === selected)
-    redraw(details, connector && detailsOf(connector))
-    controls.hidden = connector === undefined
+    const connector = connectors.find(({ name }) => name === param('id'))
+    if (connector === undefined) redraw(details, missingItem('connector', param('id')))
+    else redraw(details, detailsOf(connector), controlsOf(connector))
   }
 
   /** @param {ConnectorView} connector */
   function rowOf({ name, definition, state, messages, oldestMs, sent, dropped, lastError }) {
     return [
-      element('button', { type: 'button', class: 'link', onclick: () => void select(name) }, name),
+      itemButton(name, { id: name }, details),
       definition.type,
       stateCell(state),
       amount(messages),
@@ -59,33 +69,41 @@ export function connectorsPage(main, id) {
     ]
   }
 
-  /** @param {string} name */
-  async function select(name) {
-    selected = name
-    const result = element('p', {})
+  /** @param {ConnectorView} connector */
+  function controlsOf({ name, id, revision }) {
+    const version = `${id} ${revision}`
     const test = async () => {
-      result.replaceChildren('Connecting…')
-      /** @type {ConnectorTestView} */
-      const { nodeId, error } = await ask(`api/v1/connectors/${name}/test`, {
-        method: 'POST',
-        body: { redact: true },
-      })
-      result.replaceChildren(
-        error === undefined ? `Connected from ${nodeId}.` : untrustedText(`Failed from ${nodeId}: ${error}`),
-      )
+      tested = undefined
+      tested = { version, text: await testConnection(name) }
     }
-    controls.replaceChildren(
+    return [
       operatorControls(
-        button('Edit', () => edit(name)),
-        button('Test the connection', () => void test()),
+        button('Edit', () => editConnector(name)),
+        button('Test the connection', test),
+        button('Delete', () => remove(name)),
       ),
-      result,
-    )
-    await update()
+      element('p', { role: 'status' }, tested?.version === version ? untrustedText(tested.text) : ''),
+    ]
   }
 
-  if (id !== null) void select(id)
   return { update }
+}
+
+/** @param {string} name */
+async function testConnection(name) {
+  /** @type {ConnectorTestView} */
+  const { nodeId, error } = await ask(`api/v1/connectors/${name}/test`, {
+    method: 'POST',
+    body: { redact: true },
+  })
+  const when = `from ${nodeId} at ${timeOfDay(Date.now())}`
+  return error === undefined ? `Connected ${when}.` : `Failed ${when}: ${error}`
+}
+
+/** @param {string} name */
+async function remove(name) {
+  if (await confirmed('Delete this connector, and the unsent messages in its backlog?', 'Delete', name))
+    await ask(`api/v1/connectors/${name}`, { method: 'DELETE' })
 }
 
 /** @param {ConnectorView['state']} state */

@@ -14,7 +14,7 @@
 export function element(tag, attributes = {}, ...children) {
   const made = document.createElement(tag)
   for (const [name, value] of Object.entries(attributes)) {
-    if (typeof value === 'function') made.addEventListener(name.slice(2), value)
+    if (typeof value === 'function') Object.assign(made, { [name]: value })
     else if (value !== undefined && value !== false)
       made.setAttribute(name, value === true ? '' : String(value))
   }
@@ -23,9 +23,9 @@ export function element(tag, attributes = {}, ...children) {
   return made
 }
 
-/** A button that does not submit its form. @param {string} text @param {() => void} onclick */
-export function button(text, onclick) {
-  return element('button', { type: 'button', onclick }, text)
+/** Returns an element of index.html. @param {string} id */
+export function part(id) {
+  return /** @type {HTMLElement} */ (document.getElementById(id))
 }
 
 /** A drop-down. @param {string[] | Record<string, string>} texts The values, or a text for each value. */
@@ -81,9 +81,11 @@ export function table(caption, headings, rows) {
     return element('td', { ...kind(heading), 'data-label': heading.replace('#', '') }, content)
   }
   const body = rows.map(row => element('tr', {}, row.map(cell)))
+  // With a key, `redraw` does not turn a focused button into that of another row.
+  for (const row of body) row.dataset['key'] = row.firstChild?.textContent ?? ''
   return element(
     'div',
-    { class: 'scroll', tabindex: 0, role: 'region', 'aria-label': caption },
+    { class: 'scroll', tabindex: 0, role: 'region', 'aria-label': caption, 'data-key': caption },
     element('table', {}, element('thead', {}, element('tr', {}, header)), element('tbody', {}, body)),
   )
 }
@@ -100,7 +102,7 @@ export function facts(rows) {
 /**
  * Renders a notice naming the nodes whose data is missing. Returns an empty string if there are none.
  *
- * @param {{ unresponsive?: readonly string[], outdated?: readonly string[] }} coverage
+ * @param {{ unresponsive?: readonly string[] | undefined, outdated?: readonly string[] }} coverage
  * @param {string} consequence
  */
 export function missingData({ unresponsive = [], outdated = [] }, consequence) {
@@ -112,6 +114,11 @@ export function missingData({ unresponsive = [], outdated = [] }, consequence) {
     outdated.length === 0 ? '' : `An older version of Grapevine runs on ${outdated.join(', ')}. `,
     consequence,
   )
+}
+
+/** Stands in for an item that the address names but that does not exist. @param {string} noun @param {string} name Empty if nothing is selected. */
+export function missingItem(noun, name) {
+  return name === '' ? '' : element('p', {}, `There is no ${noun} `, untrusted(name), '.')
 }
 
 /** @param {string} clientId */
@@ -160,46 +167,18 @@ export function moment(atMs) {
   return element('time', { datetime: at.toISOString(), title: at.toISOString() }, at.toLocaleString())
 }
 
-/**
- * Returns a submit handler that calls `act` instead of navigating.
- *
- * @param {() => Promise<void>} act
- */
-export function submitted(act) {
-  return (/** @type {Event} */ event) => {
-    event.preventDefault()
-    void act()
-  }
+/** Includes the date, unless it is today. @param {number} atMs */
+export function timeOfDay(atMs) {
+  const at = new Date(atMs)
+  return at.toDateString() === new Date().toDateString() ? at.toLocaleTimeString() : at.toLocaleString()
 }
 
-/**
- * Shows a confirmation dialog. Resolves with true if the user confirms.
- *
- * @param {string} question
- * @param {string} yes
- * @param {string} [whom] The client id, topic or queue that the question is about; rendered as untrusted text.
- * @returns {Promise<boolean>}
- */
-export function confirmed(question, yes, whom) {
-  const dialog = element(
-    'dialog',
-    { 'aria-label': question },
-    element(
-      'form',
-      { method: 'dialog' },
-      element('p', {}, question),
-      whom === undefined ? '' : element('p', {}, untrusted(whom)),
-      element('button', { value: 'yes' }, yes),
-      ' ',
-      element('button', { value: 'no', autofocus: true }, 'Cancel'),
-    ),
-  )
-  document.body.append(dialog)
-  dialog.showModal()
-  return new Promise(resolve => {
-    dialog.addEventListener('close', () => {
-      dialog.remove()
-      resolve(dialog.returnValue === 'yes')
-    })
-  })
+/** @param {unknown} error */
+export function messageOf(error) {
+  return error instanceof Error ? error.message : String(error)
+}
+
+/** @param {unknown} error */
+export function errorNotice(error) {
+  return element('p', { class: 'bad' }, untrustedText(messageOf(error), true))
 }

@@ -1,6 +1,8 @@
 // @ts-check
 /** @import { Child } from './dom.js' */
-import { button, element, submitted } from './dom.js'
+import { button, submitted } from './actions.js'
+import { statusOf } from './api.js'
+import { element, errorNotice } from './dom.js'
 import { jsonBlock } from './json-text.js'
 
 /**
@@ -41,6 +43,7 @@ export function openEditor({ noun, original, name, fields, save, load, versionOf
       button('Cancel', () => dialog.close()),
     ),
   )
+  /** @type {HTMLDialogElement} */
   const dialog = element(
     'dialog',
     { class: 'editor', 'aria-label': title },
@@ -51,19 +54,21 @@ export function openEditor({ noun, original, name, fields, save, load, versionOf
 
   /** @param {Stored | undefined} base */
   async function saveOver(base) {
+    const focused = document.activeElement
     controls.disabled = true
     outcome.replaceChildren('Saving…')
     try {
       await save(base)
       dialog.close()
     } catch (error) {
-      const mayConflict = error instanceof Error && (error.cause === 404 || error.cause === 409)
+      const mayConflict = statusOf(error) === 404 || statusOf(error) === 409
       const stored = mayConflict ? await load().catch(() => base) : base
       const isUnchanged = (stored && versionOf(stored)) === (base && versionOf(base))
       outcome.replaceChildren(isUnchanged ? errorNotice(error) : conflictNotice(stored))
       outcome.scrollIntoView({ block: 'nearest' })
     }
     controls.disabled = false
+    if (dialog.open && focused instanceof HTMLElement) focused.focus({ preventScroll: true })
   }
 
   /** @param {Stored | undefined} stored */
@@ -72,8 +77,8 @@ export function openEditor({ noun, original, name, fields, save, load, versionOf
       original === undefined && stored !== undefined
         ? `a ${noun} of this name already exists`
         : `this ${noun} was ${stored === undefined ? 'deleted' : 'changed'} while you were editing`
-    const overwrite = () => {
-      if (name.form?.reportValidity() === true) void saveOver(stored)
+    const overwrite = async () => {
+      if (name.form?.reportValidity() === true) await saveOver(stored)
     }
     return element(
       'div',
@@ -86,8 +91,11 @@ export function openEditor({ noun, original, name, fields, save, load, versionOf
 
   // The offer to overwrite applies only to the name that conflicted.
   name.addEventListener('input', () => outcome.replaceChildren())
-  // Escape must not discard a draft.
-  controls.addEventListener('input', () => dialog.setAttribute('closedby', 'none'))
+  // Neither Escape nor a reload may discard a draft unasked.
+  controls.addEventListener('input', () => {
+    dialog.setAttribute('closedby', 'none')
+    dialog.toggleAttribute('data-unsaved', true)
+  })
   dialog.addEventListener('close', () => dialog.remove())
   document.body.append(dialog)
   dialog.showModal()
@@ -96,11 +104,6 @@ export function openEditor({ noun, original, name, fields, save, load, versionOf
 /** @param {string | undefined} name Undefined for a new record. */
 export function nameInput(name) {
   return element('input', { required: true, autocomplete: 'off', value: name, readonly: name !== undefined })
-}
-
-/** @param {unknown} error */
-export function errorNotice(error) {
-  return element('p', { class: 'bad' }, error instanceof Error ? error.message : String(error))
 }
 
 /** @param {readonly string[]} pending The members that have not confirmed a change. */

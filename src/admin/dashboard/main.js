@@ -1,27 +1,29 @@
 // @ts-check
 /** @import { NodeStatusView } from '../../schemas/admin/status.ts' */
 /** @import { Page } from './page.js' */
-import { acceptLoginLink, ask } from './api.js'
-import { loadRole } from './caller.js'
+import { cancelConfirmations, hideError, ignoreRepeatedInput } from './actions.js'
+import { pageName, param } from './address.js'
+import { acceptLoginLink, signOut } from './api.js'
+import { updateCaller } from './caller.js'
 import { clientPage } from './client-page.js'
 import { clientsPage } from './clients-page.js'
 import { clusterPage } from './cluster-page.js'
 import { connectorsPage } from './connectors-page.js'
+import { part } from './dom.js'
 import { rulesPage } from './rules-page.js'
 import { messagesPage } from './messages-page.js'
 import { operationsPage } from './operations-page.js'
 import { queuesPage } from './queues-page.js'
+import { refresh, startRefreshing } from './refresh.js'
 import { routingPage } from './routing-page.js'
 import { runbookPage } from './runbook-page.js'
 import { topicsPage } from './topics-page.js'
 import { usersPage } from './users-page.js'
 
-const EVERY_MS = 2000
-
-/** @type {Record<string, (main: HTMLElement, id: string | null) => Page>} */
+/** @type {Record<string, (main: HTMLElement) => Page>} */
 const pages = {
   '': clusterPage,
-  clients: (main, id) => (id === null ? clientsPage(main) : clientPage(main, id)),
+  clients: main => (param('id') === '' ? clientsPage(main) : clientPage(main, param('id'))),
   users: usersPage,
   topics: topicsPage,
   routing: routingPage,
@@ -33,58 +35,29 @@ const pages = {
   runbook: runbookPage,
 }
 
-const main = /** @type {HTMLElement} */ (document.getElementById('main'))
-const notice = /** @type {HTMLElement} */ (document.getElementById('notice'))
-const refusal = /** @type {HTMLElement} */ (document.getElementById('refusal'))
-const role = /** @type {HTMLElement} */ (document.getElementById('role'))
-
+const main = part('main')
 /** @type {Page | undefined} */
 let page
-/** @type {NodeStatusView | undefined} */
-let latest
-
-/** @param {unknown} problem */
-function show(problem) {
-  const text = problem instanceof Error ? problem.message : ''
-  if (notice.textContent !== text) notice.textContent = text
-}
 
 function open() {
-  const [name = '', query] = location.hash.replace(/^#\/?/, '').split('?')
+  const name = Object.hasOwn(pages, pageName()) ? pageName() : ''
+  cancelConfirmations()
+  hideError()
   page?.close?.()
   main.replaceChildren()
-  page = (pages[name] ?? clusterPage)(main, new URLSearchParams(query).get('id'))
-  for (const link of document.querySelectorAll('nav a')) {
-    if (link.getAttribute('href') === `#/${name}`) link.setAttribute('aria-current', 'page')
-    else link.removeAttribute('aria-current')
-  }
-  if (latest !== undefined) void render(latest)
+  page = pages[name]?.(main)
+  for (const link of document.querySelectorAll('nav a'))
+    link.ariaCurrent = link.getAttribute('href') === `#/${name}` ? 'page' : null
 }
 
 /** @param {NodeStatusView} status */
-async function render(status) {
-  latest = status
+async function show(status) {
+  // A page's controls depend on the role.
+  if (await updateCaller()) open()
   const { cluster } = status
   document.title = `${cluster.cluster} – Grapevine`
-  const name = document.getElementById('cluster')
-  if (name !== null) name.textContent = `${cluster.cluster}, seen by ${cluster.nodeId}`
+  part('cluster').textContent = `${cluster.cluster}, seen by ${cluster.nodeId}`
   await page?.update(status)
-}
-
-async function follow() {
-  try {
-    if (document.visibilityState === 'visible') {
-      if (page === undefined) {
-        role.textContent = await loadRole()
-        open()
-      }
-      await render(await ask('api/v1/status'))
-      show(undefined)
-    }
-  } catch (problem) {
-    show(problem)
-  }
-  setTimeout(() => void follow(), EVERY_MS)
 }
 
 addEventListener('hashchange', () => {
@@ -93,12 +66,17 @@ addEventListener('hashchange', () => {
   if (page === undefined) return
   open()
   main.focus()
+  void refresh()
 })
-// The error of a failed action stays visible until the next click.
-addEventListener('unhandledrejection', event => {
+addEventListener('beforeunload', event => {
+  if (document.querySelector('[data-unsaved]') !== null) event.preventDefault()
+})
+part('skip').addEventListener('click', event => {
+  // The link's fragment would replace the address of the page.
   event.preventDefault()
-  refusal.textContent = event.reason instanceof Error ? event.reason.message : String(event.reason)
+  main.focus()
 })
-addEventListener('click', () => refusal.replaceChildren(), { capture: true })
+part('sign-out').addEventListener('click', signOut)
+ignoreRepeatedInput()
 acceptLoginLink()
-void follow()
+startRefreshing(show)

@@ -1,21 +1,48 @@
 // @ts-check
-/** @import { PublishedView, RetainedPageView, WholeRetainedView } from '../../schemas/admin/messages.ts' */
+/** @import { PublishedView } from '../../schemas/admin/messages.ts' */
 /** @import { Page } from './page.js' */
+/** @import { Listed } from './retained-message.js' */
+import { button, submitted } from './actions.js'
+import { itemButton, param, paramInput, setParams } from './address.js'
 import { ask } from './api.js'
 import { operatorControls } from './caller.js'
-import { amount, button, choices, confirmed, element, untrusted, moment, submitted, table } from './dom.js'
+import { amount, choices, element, untrusted, moment, table } from './dom.js'
+import { listingPage } from './listing.js'
+import { LiveView, ScanView } from './live-view.js'
 import { PayloadViewer } from './payload.js'
 import { deleteMatching } from './retained-deletion.js'
+import { deleteButton, findRetained, withPayload } from './retained-message.js'
 
 /** @param {HTMLElement} main @returns {Page} */
 export function messagesPage(main) {
+  const search = paramInput('search')
+  const progress = element('p', { role: 'status' })
+  const selected = new LiveView(selectedMessage)
+  const list = new ScanView(round => retainedList(selected.place, progress, round))
+  const find = () => {
+    progress.replaceChildren()
+    void setParams({ search: search.value, page: '' })
+  }
   main.append(
     element('h2', {}, 'Publish'),
     publishForm(),
     element('h2', {}, 'Retained messages'),
-    ...retainedList(),
+    element(
+      'form',
+      { class: 'line', onsubmit: submitted(find) },
+      element('label', { class: 'grow' }, 'Part of the topic, or a filter such as site/+/state', search),
+      element('button', {}, 'Search'),
+    ),
+    progress,
+    selected.place,
+    list.place,
   )
-  return { update: () => undefined }
+  return {
+    async update() {
+      list.update()
+      await selected.update()
+    },
+  }
 }
 
 function publishForm() {
@@ -37,7 +64,7 @@ function publishForm() {
     const { accepted } = await ask('api/v1/publish', { method: 'POST', body })
     outcome.replaceChildren(
       accepted ? 'Published to ' : 'Published, but a lagging node will receive it later: ',
-      untrusted(topic.value),
+      untrusted(body.topic),
     )
   }
 
@@ -59,97 +86,48 @@ function publishForm() {
   )
 }
 
-function retainedList() {
-  const search = element('input', { type: 'search', autocomplete: 'off' })
-  const shown = element('div', { 'aria-live': 'polite' })
-  const list = element('div', { 'aria-live': 'polite' })
-  const progress = element('p', { role: 'status' })
-  let requestCount = 0
+async function selectedMessage() {
+  const topic = param('topic')
+  if (topic === '') return ''
+  const heading = element('h3', {}, 'On ', untrusted(topic))
+  const listed = await findRetained(topic)
+  if (listed === undefined) return [heading, element('p', {}, 'This topic has no retained message.')]
+  const message = await withPayload(listed)
+  return [
+    heading,
+    message.payload === null && message.withheld !== true
+      ? element('p', {}, 'The node that stores this large message is not responding.')
+      : new PayloadViewer().show(message),
+  ]
+}
 
-  /** @param {string} filter */
-  function deleteAllControl(filter) {
-    const deleteAll = async () => {
-      control.disabled = true
-      try {
-        await deleteMatching(filter, progress)
-      } finally {
-        await listRetained(undefined)
-      }
-    }
-    const control = operatorControls(button('Delete all matching', () => void deleteAll()))
-    return element('p', {}, control)
-  }
+/** @param {HTMLElement} details @param {HTMLElement} progress @param {AbortSignal} round */
+function retainedList(details, progress, round) {
+  const search = param('search')
+  const isFilter = /[+#]|^\$/.test(search)
+  const deleteAll = operatorControls(button('Delete all matching', () => deleteMatching(search, progress)))
+  /** @param {Listed[]} messages */
+  const render = messages => [
+    isFilter ? element('p', {}, deleteAll) : '',
+    table(
+      'Retained messages',
+      ['topic', '#QoS', '#bytes', 'published', 'expires', ''],
+      messages.map(message => rowOf(message, details)),
+    ),
+  ]
+  const path = `api/v1/retained?${new URLSearchParams(isFilter ? { filter: search } : { text: search })}`
+  return listingPage({ path, field: 'messages', none: 'No retained message matches.', render }, round)
+}
 
-  /** @param {string} topic */
-  async function show(topic) {
-    /** @type {WholeRetainedView} */
-    const message = await ask(`api/v1/retained/message?${new URLSearchParams({ topic })}`)
-    shown.replaceChildren(
-      element('h3', {}, 'On ', untrusted(topic)),
-      message.payload === null && message.withheld !== true
-        ? element('p', {}, 'The node that stores this large message is not responding.')
-        : new PayloadViewer().show(message),
-    )
-    shown.scrollIntoView({ block: 'nearest' })
-  }
-
-  /** @param {string} topic @param {HTMLElement} row */
-  async function remove(topic, row) {
-    if (!(await confirmed('Delete the retained message of this topic on all nodes?', 'Delete', topic))) return
-    await ask(`api/v1/retained?${new URLSearchParams({ topic })}`, { method: 'DELETE' })
-    row.replaceChildren('deleted')
-  }
-
-  /** @param {string | undefined} from */
-  async function listRetained(from) {
-    const request = ++requestCount
-    const text = search.value
-    const wanted = /[+#]|^\$/.test(text) ? { filter: text } : { text }
-    /** @type {RetainedPageView['messages']} */
-    const messages = []
-    let next = from
-    // Skip empty pages: the node limits how many messages it scans per page, so later pages may still have matches.
-    do {
-      const query = new URLSearchParams(next === undefined ? { ...wanted, limit: '50' } : { next })
-      /** @type {RetainedPageView} */
-      const page = await ask(`api/v1/retained?${query}`)
-      messages.push(...page.messages)
-      next = page.next ?? undefined
-    } while (next !== undefined && messages.length === 0)
-    if (request !== requestCount) return
-    const more = next
-    list.replaceChildren(
-      'filter' in wanted && messages.length > 0 ? deleteAllControl(text) : '',
-      messages.length === 0
-        ? element('p', {}, 'No retained message matches.')
-        : table(
-            'Retained messages',
-            ['topic', '#QoS', '#bytes', 'published', 'expires', ''],
-            messages.map(rowOf),
-          ),
-      more === undefined ? '' : button('Next page', () => void listRetained(more)),
-    )
-  }
-
-  /** @param {RetainedPageView['messages'][number]} message */
-  function rowOf({ topic, qos, bytes, publishedAtMs, expiresAtMs }) {
-    const removal = operatorControls(button('Delete', () => void remove(topic, removal)))
-    return [
-      element('button', { type: 'button', class: 'link', onclick: () => void show(topic) }, untrusted(topic)),
-      qos,
-      amount(bytes),
-      publishedAtMs === null ? 'by the broker' : moment(publishedAtMs),
-      expiresAtMs === null ? 'never' : moment(expiresAtMs),
-      publishedAtMs === null ? '' : removal,
-    ]
-  }
-
-  const form = element(
-    'form',
-    { class: 'line', onsubmit: submitted(() => listRetained(undefined)) },
-    element('label', { class: 'grow' }, 'Part of the topic, or a filter such as site/+/state', search),
-    element('button', {}, 'Search'),
-  )
-  void listRetained(undefined)
-  return [form, progress, shown, list]
+/** @param {Listed} message @param {HTMLElement} details */
+function rowOf(message, details) {
+  const { topic, qos, bytes, publishedAtMs, expiresAtMs } = message
+  return [
+    itemButton(untrusted(topic), { topic }, details),
+    qos,
+    amount(bytes),
+    publishedAtMs === null ? 'by the broker' : moment(publishedAtMs),
+    expiresAtMs === null ? 'never' : moment(expiresAtMs),
+    deleteButton(message, 'Delete'),
+  ]
 }

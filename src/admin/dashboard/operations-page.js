@@ -2,10 +2,13 @@
 /** @import { DrainStatusView } from '../../schemas/admin/drain.ts' */
 /** @import { ModeStatusView } from '../../schemas/admin/mode.ts' */
 /** @import { Page } from './page.js' */
+import { button, confirmed } from './actions.js'
+import { setParams } from './address.js'
 import { ask } from './api.js'
-import { BanList } from './ban-list.js'
+import { banList } from './ban-list.js'
 import { operatorControls } from './caller.js'
-import { amount, button, confirmed, element, moment } from './dom.js'
+import { amount, element, missingData, moment, untrusted } from './dom.js'
+import { LiveView } from './live-view.js'
 import { NodeChoice } from './node-choice.js'
 import { nodeSettings } from './node-settings.js'
 
@@ -13,71 +16,63 @@ const PHASES = ['write-both', 'compare', 'cut-over', 'stop-old']
 
 /** @param {HTMLElement} main @returns {Page} */
 export function operationsPage(main) {
-  const mode = element('div', { 'aria-live': 'polite' })
-  const drain = element('div', { 'aria-live': 'polite' })
   const choice = new NodeChoice('Node')
   const settings = nodeSettings()
-  const bans = new BanList()
-  /** @type {ModeStatusView['mode']} */
-  let other = 'etcd'
-
-  async function refresh() {
-    /** @type {ModeStatusView} */
-    const modeNow = await ask('api/v1/mode')
-    /** @type {DrainStatusView} */
-    const drainNow = await ask('api/v1/drain', { node: choice.node })
-    other = modeNow.mode === 'etcd' ? 'gossip' : 'etcd'
-    switchButton.textContent = `Switch to ${other}`
-    switchButton.toggleAttribute('disabled', modeNow.switch !== null)
-    mode.replaceChildren(...modeText(modeNow))
-    drainButton.toggleAttribute('disabled', drainNow.state !== 'idle')
-    cancelButton.toggleAttribute('disabled', drainNow.state === 'idle')
-    drain.replaceChildren(...drainText(drainNow))
-  }
-
-  async function switchMode() {
-    const question = `Switch subscription propagation to ${other} for the whole cluster? Clients are not affected.`
-    if (!(await confirmed(question, 'Switch'))) return
-    await ask('api/v1/mode', { method: 'POST', body: { mode: other } })
-    await refresh()
-  }
-
-  async function startDrain() {
-    const { node } = choice
-    const question = `Disconnect all clients of ${node}? Their sessions migrate to the other nodes.`
-    if (!(await confirmed(question, 'Drain'))) return
-    await ask('api/v1/drain', { node, method: 'POST', body: {} })
-    await refresh()
-  }
-
-  async function cancelDrain() {
-    await ask('api/v1/drain', { node: choice.node, method: 'DELETE' })
-    await refresh()
-  }
-
-  const switchButton = button('Switch', () => void switchMode())
-  const drainButton = button('Drain', () => void startDrain())
-  const cancelButton = button('Cancel drain', () => void cancelDrain())
-  choice.select.addEventListener('change', () => void refresh())
+  const mode = new LiveView(modeSection)
+  const drain = new LiveView(() => drainSection(choice))
+  const bans = new LiveView(banList)
+  mode.place.ariaLive = drain.place.ariaLive = 'polite'
   main.append(
     element('h2', {}, 'Subscription propagation'),
-    mode,
-    element('p', {}, operatorControls(switchButton)),
+    mode.place,
     element('h2', {}, 'Drain a node before stopping it'),
-    element('form', { class: 'line' }, choice.label, operatorControls(drainButton, ' ', cancelButton)),
-    drain,
+    element('div', { class: 'line' }, choice.label),
+    drain.place,
     element('h2', {}, 'Logging and configuration'),
     settings.place,
     element('h2', {}, 'Bans'),
     bans.place,
   )
   return {
-    update: async status => {
+    async update(status) {
       choice.update(status)
-      settings.update(status)
-      await Promise.all([refresh(), bans.update()])
+      await Promise.all([settings.update(status), mode.update(), drain.update(), bans.update()])
     },
   }
+}
+
+async function modeSection() {
+  /** @type {ModeStatusView} */
+  const status = await ask('api/v1/mode')
+  const target = status.mode === 'etcd' ? 'gossip' : 'etcd'
+  const control = button(`Switch to ${target}`, async () => {
+    const question = `Switch subscription propagation to ${target} for the whole cluster? Clients are not affected.`
+    if (await confirmed(question, 'Switch'))
+      await ask('api/v1/mode', { method: 'POST', body: { mode: target } })
+  })
+  control.disabled = status.switch !== null
+  return [...modeText(status), operatorControls(control)]
+}
+
+/** @param {NodeChoice} choice */
+async function drainSection({ node = '', isAbsent }) {
+  if (isAbsent)
+    return element('p', { class: 'warn' }, untrusted(node), ' is not a running member of the cluster.')
+  /** @type {DrainStatusView} */
+  const status = await ask('api/v1/drain', { node })
+  const start = async () => {
+    const question = `Disconnect all clients of ${node}? Their sessions migrate to the other nodes.`
+    if (!(await confirmed(question, 'Drain'))) return
+    // Behind a load balancer, another node would be the default after a reload.
+    void setParams({ node }, 'replaceState')
+    await ask('api/v1/drain', { node, method: 'POST', body: {} })
+  }
+  const cancel = () => ask('api/v1/drain', { node, method: 'DELETE' })
+  return [
+    missingData(status, 'The numbers are incomplete.'),
+    ...drainText(node, status),
+    operatorControls(status.state === 'idle' ? button('Drain', start) : button('Cancel drain', cancel)),
+  ]
 }
 
 /** @param {ModeStatusView} status */
@@ -110,16 +105,16 @@ function modeText({ mode, switch: current, last }) {
   return [now, element('p', {}, how, moment(last.endedAtMs))]
 }
 
-/** @param {DrainStatusView} status */
-function drainText({ state, connections, sessions, waitingFor, messagesForMembers }) {
+/** @param {string} node @param {DrainStatusView} status */
+function drainText(node, { state, connections, sessions, waitingFor, messagesForMembers }) {
   if (state === 'idle')
-    return [element('p', {}, `The node accepts clients: ${amount(connections)} connected.`)]
-  if (state === 'drained') return [element('p', { class: 'good' }, 'The node is drained and can be stopped.')]
+    return [element('p', {}, `${node} accepts clients: ${amount(connections)} connected.`)]
+  if (state === 'drained') return [element('p', { class: 'good' }, `${node} is drained and can be stopped.`)]
   return [
     element(
       'p',
       {},
-      `${amount(connections)} clients, ${amount(sessions)} sessions or queue partitions, and ${amount(messagesForMembers)} messages are left.`,
+      `${node} is draining: ${amount(connections)} clients, ${amount(sessions)} sessions or queue partitions, and ${amount(messagesForMembers)} messages are left.`,
     ),
     waitingFor === null ? '' : element('p', { class: 'warn' }, `Waiting for ${waitingFor}`),
   ]

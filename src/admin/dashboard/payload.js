@@ -1,6 +1,6 @@
 // @ts-check
 /** @import { PayloadView } from '../../schemas/admin/common-schemas.ts' */
-import { button, element, size, untrustedText } from './dom.js'
+import { element, size, untrustedText } from './dom.js'
 
 /** @typedef {'Text' | 'JSON' | 'Hex'} Format */
 
@@ -17,7 +17,7 @@ export class PayloadViewer {
   #text = element('pre', { tabindex: 0, 'aria-label': 'Payload' })
   #note = element('p', { class: 'faint' })
   #buttons = /** @type {const} */ (['Text', 'JSON', 'Hex']).map(format =>
-    button(format, () => this.#draw((this.#chosen = format))),
+    element('button', { type: 'button', onclick: () => this.#draw((this.#chosen = format)) }, format),
   )
   #formats = element(
     'div',
@@ -32,6 +32,7 @@ export class PayloadViewer {
 
   /** @param {PayloadView} message */
   show(message) {
+    this.place.dataset['content'] = contentKey(message)
     if (message.payload === null) {
       this.place.replaceChildren(element('p', { class: 'faint' }, 'Payloads require an operator token.'))
       return this.place
@@ -43,6 +44,10 @@ export class PayloadViewer {
     )
     if (!this.place.contains(this.#text)) this.place.replaceChildren(this.#formats, this.#text, this.#note)
     return this.place
+  }
+
+  resetFormat() {
+    this.#chosen = undefined
   }
 
   /** @param {Format} format */
@@ -67,7 +72,11 @@ export class PayloadViewer {
 /** Renders a payload's preview, which expands to a viewer. @param {PayloadView} message */
 export function payloadCell(message) {
   if (message.payload === null) return element('span', { class: 'faint' }, 'requires an operator token')
-  const cell = element('details', {}, element('summary', { class: 'value' }, untrustedText(preview(message))))
+  const cell = element(
+    'details',
+    { 'data-content': contentKey(message) },
+    element('summary', { class: 'value' }, untrustedText(preview(message))),
+  )
   cell.addEventListener('toggle', () => cell.append(new PayloadViewer().show(message)), { once: true })
   return cell
 }
@@ -81,6 +90,11 @@ export function preview(message) {
     return hex(head.subarray(0, PREVIEW_HEX_BYTES)) + (bytes > PREVIEW_HEX_BYTES ? ' …' : '')
   const isWhole = head.length === bytes && payload.length <= PREVIEW_CHARACTERS
   return payload.slice(0, PREVIEW_CHARACTERS).replace(/\s+/g, ' ') + (isWhole ? '' : '…')
+}
+
+/** Tells `redraw` whether the shown part of a payload has changed. @param {PayloadView} message */
+function contentKey({ payload, encoding, bytes }) {
+  return `${encoding} ${bytes} ${payload?.slice(0, 2 * SHOWN_BYTES_MAX) ?? ''}`
 }
 
 /** @param {PayloadView} message */

@@ -1,27 +1,37 @@
 // @ts-check
 /** @import { QueueLookView, QueuesView, QueueView, RedriveView, RepublishView } from '../../schemas/admin/queues.ts' */
 /** @import { Page } from './page.js' */
+import { button, confirmed } from './actions.js'
+import { itemButton, param, setParams } from './address.js'
 import { ask } from './api.js'
 import { operatorControls } from './caller.js'
 import {
   amount,
-  button,
-  confirmed,
   connectorLink,
   counted,
   duration,
   element,
   missingData,
+  missingItem,
   untrusted,
-  submitted,
   table,
+  timeOfDay,
 } from './dom.js'
+import { LiveView } from './live-view.js'
 import { payloadCell } from './payload.js'
+import { queueForm } from './queue-form.js'
+import { redraw } from './redraw.js'
 
 /** @param {HTMLElement} main @returns {Page} */
 export function queuesPage(main) {
   const list = element('div', {})
-  const shown = element('div', { 'aria-live': 'polite' })
+  const shown = new LiveView(async () =>
+    selected ? await detailsOf(selected) : missingItem('queue', param('id')),
+  )
+  /** The outcome of the latest action. */
+  const outcome = element('p', { role: 'status' })
+  /** @type {QueueView | undefined} */
+  let selected
   /** Each queue's count of acknowledged messages at the previous poll, for the rate. @type {Map<string, { done: number, atMs: number }>} */
   const before = new Map()
   /** Names of the queues that receive dead letters. @type {Set<string | undefined>} */
@@ -29,9 +39,10 @@ export function queuesPage(main) {
   main.append(
     element('h2', {}, 'Durable queues'),
     list,
-    shown,
+    shown.place,
+    outcome,
     element('h2', {}, 'Create a queue'),
-    creation(update),
+    queueForm(),
   )
 
   async function update() {
@@ -40,7 +51,8 @@ export function queuesPage(main) {
     deadLetterQueues = new Set(
       queues.map(({ name, usage, deadLetters }) => (usage === 'dead-letters' ? name : deadLetters)),
     )
-    list.replaceChildren(
+    redraw(
+      list,
       missingData({ unresponsive }, 'The counts may be incomplete.'),
       queues.length === 0
         ? element('p', {}, 'No queues. A durable queue stores messages until a consumer acknowledges them.')
@@ -50,6 +62,9 @@ export function queuesPage(main) {
             queues.map(rowOf),
           ),
     )
+    if (param('id') !== '' && param('id') !== selected?.name) outcome.replaceChildren()
+    selected = queues.find(({ name }) => name === param('id'))
+    await shown.update()
   }
 
   /** @param {QueueView} queue */
@@ -58,7 +73,7 @@ export function queuesPage(main) {
     const link = element(
       'span',
       {},
-      element('button', { type: 'button', class: 'link', onclick: () => void show(queue) }, name),
+      itemButton(name, { id: name }, shown.place),
       queue.isConnector === true ? element('span', { class: 'faint' }, ' (connector backlog)') : '',
     )
     if (status === null) return [link, '', '', '', '', '', '', 'unreachable']
@@ -86,14 +101,14 @@ export function queuesPage(main) {
   }
 
   /** @param {QueueView} queue */
-  async function show({ name, filters, ordered, ackTopics, partitions, status, isConnector }) {
+  async function detailsOf({ name, filters, ordered, ackTopics, partitions, status, isConnector }) {
     /** @type {QueueLookView} */
     const { messages } = await ask(`api/v1/queues/${name}/messages`)
     // Only the first messages are fetched. If this is a dead-letter queue, assume that the unfetched ones include dead letters.
     const hasDeadLetters =
       messages.some(({ deadLetter }) => deadLetter !== undefined) ||
       (deadLetterQueues.has(name) && (status?.messages ?? 0) > messages.length)
-    shown.replaceChildren(
+    return [
       element('h3', {}, name),
       element(
         'p',
@@ -130,7 +145,7 @@ export function queuesPage(main) {
             ]),
           ),
       messages.length === 0
-        ? element('p', {}, 'The queue is empty.')
+        ? element('p', {}, status?.messages === 0 ? 'The queue is empty.' : 'No message could be read.')
         : table(
             'The first messages',
             ['topic', 'message', '#attempts', ''],
@@ -152,14 +167,13 @@ export function queuesPage(main) {
             ', and is managed with it.',
           )
         : operatorControls(
-            hasDeadLetters ? button('Redrive dead letters', () => void redrive(name)) : '',
+            hasDeadLetters ? button('Redrive dead letters', () => redrive(name)) : '',
             ' ',
-            button('Republish all messages', () => void putBack(name)),
+            button('Republish all messages', () => putBack(name)),
             ' ',
-            button('Delete the queue', () => void remove(name)),
+            button('Delete the queue', () => remove(name)),
           ),
-    )
-    shown.scrollIntoView({ block: 'nearest' })
+    ]
   }
 
   /** @param {string} name */
@@ -168,7 +182,7 @@ export function queuesPage(main) {
       return
     /** @type {RedriveView} */
     const { redriven, ...left } = await ask(`api/v1/queues/${name}/redrive`, { method: 'POST', body: {} })
-    await report(`${amount(redriven)} redriven, ${amount(left.remaining)} remaining.${unreachableText(left)}`)
+    report(`${amount(redriven)} redriven, ${amount(left.remaining)} remaining.${unreachableText(left)}`)
   }
 
   /** @param {string} name */
@@ -180,20 +194,20 @@ export function queuesPage(main) {
     const { published, remaining = 0 } = result
     const what = published === 1 ? '1 message was' : `${amount(published)} messages were`
     const rest = remaining === 0 ? '' : `, ${amount(remaining)} remaining`
-    await report(`${what} republished${rest}.${unreachableText(result)}`)
+    report(`${what} republished${rest}.${unreachableText(result)}`)
   }
 
   /** @param {string} name */
   async function remove(name) {
     if (!(await confirmed('Delete this queue and its messages?', 'Delete', name))) return
     await ask(`api/v1/queues/${name}`, { method: 'DELETE' })
-    await report(`${name} is deleted.`)
+    report(`${name} is deleted.`)
+    if (outcome.isConnected) void setParams({ id: '' })
   }
 
-  /** @param {string} outcome */
-  async function report(outcome) {
-    shown.replaceChildren(element('p', {}, outcome))
-    await update()
+  /** @param {string} text */
+  function report(text) {
+    outcome.replaceChildren(`${timeOfDay(Date.now())}: ${text}`)
   }
 
   return { update }
@@ -202,41 +216,4 @@ export function queuesPage(main) {
 /** @param {Pick<RedriveView, 'unreachablePartitions'>} result */
 function unreachableText({ unreachablePartitions: count }) {
   return count === undefined ? '' : ` ${counted(count, 'partition')} did not respond.`
-}
-
-/** @param {() => Promise<void>} made */
-function creation(made) {
-  const name = element('input', { required: true, autocomplete: 'off' })
-  const filters = element('input', { autocomplete: 'off' })
-  const deadLetters = element('input', { autocomplete: 'off' })
-  const ordered = element('input', { type: 'checkbox' })
-  const partitions = element('input', { type: 'number', min: '1', max: '64', value: '1' })
-
-  async function create() {
-    const body = {
-      filters: filters.value.split(' ').filter(filter => filter !== ''),
-      ordered: ordered.checked,
-      partitions: Number(partitions.value),
-      ...(deadLetters.value === '' ? {} : { deadLetters: deadLetters.value }),
-    }
-    await ask(`api/v1/queues/${encodeURIComponent(name.value)}`, { method: 'PUT', body })
-    await made()
-  }
-
-  return element(
-    'form',
-    { onsubmit: submitted(create) },
-    operatorControls(
-      element(
-        'div',
-        { class: 'line' },
-        element('label', {}, 'Name', name),
-        element('label', { class: 'grow' }, 'Topic filters, separated by spaces', filters),
-        element('label', {}, 'Dead-letter queue', deadLetters),
-        element('label', {}, 'Partitions', partitions),
-        element('label', { class: 'check' }, ordered, 'Ordered by key'),
-      ),
-      element('p', {}, element('button', {}, 'Create')),
-    ),
-  )
 }

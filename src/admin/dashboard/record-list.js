@@ -1,11 +1,13 @@
 // @ts-check
 /** @import { PageView, WrittenView } from '../../schemas/admin/directory.ts' */
 /** @import { Child } from './dom.js' */
-import { ask } from './api.js'
-import { amount, button, confirmed, element, submitted, table, untrusted } from './dom.js'
+import { button, confirmed } from './actions.js'
+import { pager, param, paramInput, params, setParams } from './address.js'
+import { ask, statusOf } from './api.js'
+import { amount, element, table, untrusted } from './dom.js'
 import { nameInput, openEditor, pendingNotice } from './editor.js'
-
-/** @typedef {{ next: string, offset: number }} PageStart A page's cursor, and the number of records before it. */
+import { LiveView } from './live-view.js'
+import { showSecret } from './secret-dialog.js'
 
 /**
  * A searchable table of one kind of directory record, with the requests that change them.
@@ -13,8 +15,11 @@ import { nameInput, openEditor, pendingNotice } from './editor.js'
  * @template {{ name: string, revision: number }} View
  */
 export class RecordList {
-  /** The pages after the first, up to the one that is shown. @type {PageStart[]} */
-  #trail = []
+  /** Whether the node uses the directory; true until it has responded. */
+  isEnabled = true
+  #rows = new LiveView(round => this.#render(round))
+  /** The parameter that has a value for each earlier page: the number of records up to its end, and the cursor of the next page. */
+  #trailName
 
   /**
    * @param {string} kind
@@ -25,54 +30,43 @@ export class RecordList {
     this.kind = kind
     this.headings = headings
     this.cells = cells
-    this.shown = ''
-    this.search = element('input', { type: 'search', oninput: () => this.#turnTo([]) })
-    this.rows = element('div')
+    this.#trailName = `${kind}After`
+    const search = paramInput(kind)
+    search.oninput = () => setParams({ [kind]: search.value, [this.#trailName]: [] }, 'replaceState')
     this.outcome = element('div', { role: 'status' })
-    const label = element('label', { class: 'grow' }, `Find ${kind} by prefix`, this.search)
-    const form = element(
-      'form',
-      { class: 'line', onsubmit: submitted(() => this.update().then(() => undefined)) },
-      label,
-    )
-    this.place = element('div', {}, form, this.outcome, this.rows)
+    const label = element('label', { class: 'grow' }, `Find ${kind} by prefix`, search)
+    this.place = element('div', {}, element('div', { class: 'line' }, label), this.outcome, this.#rows.place)
   }
 
-  async update() {
+  update() {
+    return this.#rows.update()
+  }
+
+  /** @param {AbortSignal} round */
+  async #render(round) {
     const { kind } = this
-    const trail = this.#trail
-    const query = { prefix: this.search.value, next: trail.at(-1)?.next ?? '', limit: '50' }
+    const trail = params().getAll(this.#trailName)
+    const [offset = '0', cursor = ''] = trail.at(-1)?.split(/:(.*)/s) ?? []
+    const prefix = param(kind)
     /** @type {PageView & Record<string, View[]>} */
-    const page = await ask(`api/v1/${kind}?${new URLSearchParams(query)}`)
-    // Redraw only on change, so that a button is not replaced during a click.
-    const state = JSON.stringify([trail, page])
-    if (trail !== this.#trail || state === this.shown) return page
-    this.shown = state
+    const page = await ask(`api/v1/${kind}?${new URLSearchParams({ prefix, next: cursor, limit: '50' })}`)
+    const { next, total } = page
+    this.isEnabled = page.enabled
     const rows = (page[kind] ?? []).map(record => [untrusted(record.name), ...this.cells(record)])
-    if (rows.length === 0 && trail.length > 0) this.#turnTo(trail.slice(0, -1))
-    else if (rows.length === 0) this.rows.replaceChildren(element('p', {}, `No ${kind}.`))
-    else
-      this.rows.replaceChildren(this.#pager(page, rows.length), table(kind, ['name', ...this.headings], rows))
-    return page
-  }
-
-  /** @param {PageStart[]} trail */
-  #turnTo(trail) {
-    this.#trail = trail
-    void this.update()
-  }
-
-  /** @param {PageView} page @param {number} count The records on this page. */
-  #pager({ next, total }, count) {
-    const trail = this.#trail
-    if (next === null && trail.length === 0) return ''
-    const end = next === null ? total : (trail.at(-1)?.offset ?? 0) + count
-    const back = button('Previous page', () => this.#turnTo(trail.slice(0, -1)))
-    const forward = button('Next page', () => this.#turnTo([...trail, { next: next ?? '', offset: end }]))
-    back.disabled = trail.length === 0
-    forward.disabled = next === null
-    const range = `${amount(end - count + 1)}–${amount(end)} of ${amount(total)} ${this.kind}`
-    return element('p', { class: 'record-pages' }, back, forward, range)
+    const previous = trail.length > 0 && { [this.#trailName]: trail.slice(0, -1) }
+    if (rows.length === 0 && previous) {
+      if (!round.aborted) void setParams(previous, 'replaceState')
+      return ''
+    }
+    if (rows.length === 0) return element('p', {}, prefix === '' ? `No ${kind}.` : `No ${kind} match.`)
+    const end = next === null ? total : Number(offset) + rows.length
+    const range = `${amount(end - rows.length + 1)}–${amount(end)} of ${amount(total)} ${kind}`
+    return [
+      previous || next
+        ? pager(range, previous, next !== null && { [this.#trailName]: [...trail, `${end}:${next}`] })
+        : '',
+      table(kind, ['name', ...this.headings], rows),
+    ]
   }
 
   /**
@@ -92,15 +86,13 @@ export class RecordList {
     )
     this.outcome.replaceChildren(
       element('p', {}, method === 'DELETE' ? 'Deleted ' : 'Saved ', untrusted(name), '.'),
-      ...(secret === undefined
-        ? []
-        : [element('p', {}, 'Copy its secret now. It is not shown again.'), element('pre', {}, secret)]),
       references === undefined
         ? ''
         : element('p', { class: 'warn' }, `The name is still referred to by: ${references.join('; ')}.`),
       pendingNotice(pending),
     )
-    void this.update()
+    if (references !== undefined || pending.length > 0) this.outcome.scrollIntoView({ block: 'nearest' })
+    if (secret !== undefined) showSecret(name, secret)
   }
 
   /** @param {View} record @param {string} question */
@@ -108,7 +100,7 @@ export class RecordList {
     const remove = async () => {
       if (await confirmed(question, 'Delete', record.name)) await this.write('DELETE', record)
     }
-    return button('Delete', () => void remove())
+    return button('Delete', remove)
   }
 
   /**
@@ -136,7 +128,7 @@ export class RecordList {
     try {
       return await ask(`api/v1/${this.kind}/${encodeURIComponent(name)}`)
     } catch (error) {
-      if (error instanceof Error && error.cause === 404) return undefined
+      if (statusOf(error) === 404) return undefined
       throw error
     }
   }

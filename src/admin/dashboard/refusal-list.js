@@ -1,29 +1,31 @@
 // @ts-check
 /** @import { RefusalsView } from '../../schemas/admin/history.ts' */
+import { param, setParams } from './address.js'
 import { ask } from './api.js'
 import { amount, clientLink, element, missingData, moment, table, untrusted, untrustedText } from './dom.js'
+import { LiveView } from './live-view.js'
 
-/** The recently refused connections of all nodes, fetched each time the list is expanded. */
+/** The recently refused connections of all nodes, fetched while the list is expanded. */
 export function refusalList() {
-  const list = element('div')
-  const details = element(
-    'details',
-    { class: 'refusals' },
-    element('summary', {}, 'Refused connections'),
-    list,
-  )
-  details.addEventListener('toggle', () => void (details.open && load()))
-
-  async function load() {
-    list.replaceChildren(element('p', { class: 'faint' }, 'Loading…'))
+  const list = new LiveView(async () => {
+    if (param('refusals') === '') return ''
     /** @type {RefusalsView} */
     const view = await ask('api/v1/refusals')
-    list.replaceChildren(
+    return [
       missingData(view, 'Connections that were refused there are missing.'),
       view.refusals.length === 0 ? element('p', {}, 'No recent refusals.') : refusalTable(view),
-    )
-  }
-  return details
+    ]
+  })
+  const place = element(
+    'details',
+    { class: 'refusals', open: param('refusals') !== '' },
+    element('summary', {}, 'Refused connections'),
+    list.place,
+  )
+  place.addEventListener('toggle', () => {
+    if (place.isConnected) void setParams({ refusals: place.open ? 'open' : '' }, 'replaceState')
+  })
+  return { place, update: () => list.update() }
 }
 
 /** @param {RefusalsView} view */

@@ -1,7 +1,8 @@
 // @ts-check
 /** @import { RetainedDeletedView } from '../../schemas/admin/messages.ts' */
+import { confirmed } from './actions.js'
 import { ask } from './api.js'
-import { confirmed, counted } from './dom.js'
+import { counted } from './dom.js'
 
 /**
  * Counts the retained messages that match a filter, and deletes them after a confirmation. Leaving the page stops it.
@@ -26,6 +27,6 @@ export async function deleteMatching(filter, progress) {
   }
 
   const count = await run(true)
-  const question = `Delete ${counted(count, 'retained message')} on all nodes? Subscribers receive an empty message for each.`
+  const question = `Delete ${counted(count, 'retained message')} on all nodes, and any others that match by then? Subscribers receive an empty message for each.`
   if (count > 0 && (await confirmed(question, 'Delete', filter))) await run(false)
 }

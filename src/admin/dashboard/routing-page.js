@@ -2,18 +2,11 @@
 /** @import { ExplanationView } from '../../schemas/admin/routing.ts' */
 /** @import { TracePageView, TraceSpanView, TraceStartedView } from '../../schemas/admin/traces.ts' */
 /** @import { Page } from './page.js' */
+import { submitted } from './actions.js'
+import { param, paramInput, setParams } from './address.js'
 import { ask } from './api.js'
-import {
-  amount,
-  connectorLink,
-  clientLink,
-  element,
-  size,
-  untrusted,
-  untrustedText,
-  submitted,
-  table,
-} from './dom.js'
+import { amount, connectorLink, clientLink, element, size, untrusted, untrustedText, table } from './dom.js'
+import { LiveView } from './live-view.js'
 import { NodeChoice } from './node-choice.js'
 import { subscriberList } from './subscriber-list.js'
 
@@ -22,27 +15,29 @@ const TRACE_SECONDS = 15
 /** @param {HTMLElement} main @returns {Page} */
 export function routingPage(main) {
   const choice = new NodeChoice('Published on node')
-  const topic = element('input', { required: true, autocomplete: 'off' })
-  const filter = element('input', { required: true, value: '#', autocomplete: 'off' })
-  const answer = element('div', { 'aria-live': 'polite' })
+  const topic = paramInput('topic', { required: true })
+  const filter = paramInput('filter', { required: true, value: '#' })
+  const answer = new LiveView(explain)
+  /** The explained topic after rewriting; empty while there is no explanation. */
+  let routedTopic = ''
+  const subscribers = subscriberList(() => routedTopic)
   const ways = element('div')
   const state = element('p', { role: 'status' })
   const follow = element('button', {}, 'Trace')
   let isOpen = true
 
   async function explain() {
-    const query = new URLSearchParams({ topic: topic.value })
+    routedTopic = ''
+    if (param('topic') === '') return ''
+    const query = new URLSearchParams({ topic: param('topic') })
     /** @type {ExplanationView} */
     const explanation = await ask(`api/v1/explain?${query}`, { node: choice.node })
-    answer.replaceChildren(
-      ...matchingRules(explanation),
-      ...explained(explanation),
-      subscriberList(explanation.routedTopic ?? explanation.topic),
-    )
+    routedTopic = explanation.routedTopic ?? explanation.topic
+    return [...matchingRules(explanation), ...explained(explanation)]
   }
 
   async function trace() {
-    follow.setAttribute('disabled', '')
+    void setParams({ filter: filter.value })
     ways.replaceChildren()
     try {
       /** @type {TraceStartedView} */
@@ -62,8 +57,9 @@ export function routingPage(main) {
         await new Promise(resolve => setTimeout(resolve, 500))
       }
       state.textContent = spans.length === 0 ? 'No matching message was published.' : ''
-    } finally {
-      follow.removeAttribute('disabled')
+    } catch (error) {
+      state.textContent = ways.hasChildNodes() ? 'The trace was interrupted.' : ''
+      throw error
     }
   }
 
@@ -71,12 +67,13 @@ export function routingPage(main) {
     element('h2', {}, 'Explain routing'),
     element(
       'form',
-      { class: 'line', onsubmit: submitted(explain) },
+      { class: 'line', onsubmit: submitted(() => void setParams({ topic: topic.value, page: '' })) },
       element('label', { class: 'grow' }, 'Topic', topic),
       choice.label,
       element('button', {}, 'Explain'),
     ),
-    answer,
+    answer.place,
+    subscribers.place,
     element('h2', {}, 'Trace live messages'),
     element(
       'form',
@@ -88,7 +85,11 @@ export function routingPage(main) {
     ways,
   )
   return {
-    update: status => choice.update(status),
+    async update(status) {
+      choice.update(status)
+      await answer.update()
+      subscribers.update()
+    },
     close: () => {
       isOpen = false
     },
@@ -129,7 +130,12 @@ function explained({ nodeId, local, nodes, groups, queues = [], connectors = [],
             {},
             denied ? 'not delivered: denied by the ACL' : 'not delivered: its own message (No Local)',
           )
-        : element('span', {}, `QoS ${qos}, by `, ...filters.map(filter => untrusted(filter))),
+        : element(
+            'span',
+            {},
+            `QoS ${qos}, by `,
+            filters.flatMap(filter => [', ', untrusted(filter)]).slice(1),
+          ),
     ]),
     ...groups.list.map(({ group, filter, chosenNode, chosenClient, because }) => [
       element(

@@ -1,6 +1,7 @@
 // @ts-check
 /** @import { RulesView } from '../../schemas/admin/rules.ts' */
-import { ask } from './api.js'
+import { goToItem } from './address.js'
+import { ask, statusOf } from './api.js'
 import { element } from './dom.js'
 import { nameInput, openEditor } from './editor.js'
 import { JsonField } from './json-text.js'
@@ -25,12 +26,9 @@ export function loadRules() {
   return ask('api/v1/rules')
 }
 
-/**
- * @param {RulesView} view
- * @param {string | undefined} ruleName Undefined for a new rule.
- * @param {(view: RulesView, name: string) => void} onSaved
- */
-export function editRule(view, ruleName, onSaved) {
+/** @param {string} [ruleName] Undefined for a new rule. */
+export async function editRule(ruleName) {
+  const view = await loadRules()
   const original = definitionIn(view, ruleName)
   const name = nameInput(ruleName)
   const text = new JsonField(
@@ -64,7 +62,10 @@ export function editRule(view, ruleName, onSaved) {
       text.place,
       element('p', { class: 'faint' }, 'Saved rules take precedence over those in configuration files.'),
     ],
-    save: async base => onSaved(await saveRule(change(), base), name.value),
+    async save(base) {
+      await saveRule(change(), base)
+      goToItem('rules', name.value)
+    },
     load: async () => definitionIn(await loadRules(), name.value),
     versionOf: definition => JSON.stringify(definition),
     footer: element(
@@ -93,7 +94,7 @@ export async function saveRule(change, base) {
       const body = { rules: changedList(view, change), revision: view.revision }
       return await ask('api/v1/rules', { method: 'PUT', body })
     } catch (error) {
-      if (attempt === SAVE_ATTEMPTS || !(error instanceof Error) || error.cause !== 409) throw error
+      if (attempt === SAVE_ATTEMPTS || statusOf(error) !== 409) throw error
     }
   }
 }

@@ -1,8 +1,8 @@
 // @ts-check
 /** @import { DryRun, ResultingMessage } from '../../../core/ports/rules.ts' */
+import { submitted } from './actions.js'
 import { ask } from './api.js'
-import { choices, element, submitted, table, untrusted, untrustedText } from './dom.js'
-import { errorNotice } from './editor.js'
+import { choices, element, errorNotice, table, untrusted, untrustedText } from './dom.js'
 
 /** A form for a dry run. @param {() => Promise<object[]>} [draft] Returns the rules to run instead of the stored ones. */
 export function ruleTestForm(draft) {
@@ -53,7 +53,8 @@ export function ruleTestForm(draft) {
   })
   return element(
     'form',
-    { onsubmit },
+    // A result applies only to the message that was tested.
+    { onsubmit, oninput: () => result.replaceChildren() },
     element(
       'div',
       { class: 'line' },

@@ -2,8 +2,10 @@
 /** @import { Rule } from '../../rules/pipeline/rule-schema.ts' */
 /** @import { RulesView } from '../../schemas/admin/rules.ts' */
 /** @import { Page } from './page.js' */
+import { button, confirmed } from './actions.js'
+import { itemButton, param } from './address.js'
 import { operatorControls } from './caller.js'
-import { amount, button, confirmed, element, moment, table, untrustedText } from './dom.js'
+import { amount, element, missingData, missingItem, moment, table, untrustedText } from './dom.js'
 import { pendingNotice } from './editor.js'
 import { jsonBlock } from './json-text.js'
 import { redraw } from './redraw.js'
@@ -14,46 +16,31 @@ import { ruleTestForm } from './rule-test-form.js'
 
 const HEADINGS = ['rule', 'filters and condition', 'action', '#matched', '#applied', '#errors', 'last error']
 
-/** @param {HTMLElement} main @param {string | null} selected The rule to show at first. @returns {Page} */
-export function rulesPage(main, selected) {
+/** @param {HTMLElement} main @returns {Page} */
+export function rulesPage(main) {
   const list = element('div', { class: 'definitions' })
   const details = element('div', {})
   main.append(
     element('h2', {}, 'Rules'),
-    element('p', {}, operatorControls(button('Add a rule', () => void edit()))),
+    element('p', {}, operatorControls(button('Add a rule', () => editRule()))),
     list,
     details,
     element('h2', {}, 'Test a message'),
     ruleTestForm(),
   )
 
-  /** @param {string} [name] */
-  async function edit(name) {
-    editRule(await loadRules(), name, show)
-  }
-
-  /** @param {RuleView} rule */
-  async function remove({ name, definition }) {
-    if (await confirmed('Delete this rule?', 'Delete', name)) show(await saveRule({ name }, definition))
-  }
-
-  /** @param {string} name */
-  async function select(name) {
-    show(await loadRules(), name)
-    details.scrollIntoView({ block: 'nearest' })
-  }
-
-  /** @param {RulesView} view */
-  function show({ revision, rules, pending, warnings = [] }, name = selected) {
-    selected = name
+  async function update() {
+    const { revision, rules, pending, unresponsive, warnings = [] } = await loadRules()
     redraw(
       list,
       element('p', {}, rules.length === 0 ? 'No rules.' : `Revision ${revision}. Rules run in this order.`),
       revision === 0 ? '' : pendingNotice(pending),
+      rules.length === 0 ? '' : missingData({ unresponsive }, 'The counts are incomplete.'),
       warnings.map(warning => element('p', { class: 'warn' }, untrustedText(warning))),
       rules.length === 0 ? '' : table('Rules', HEADINGS, rules.map(rowOf)),
     )
-    redraw(details, rules.filter(rule => rule.name === name).flatMap(detailsOf))
+    const selected = rules.find(rule => rule.name === param('id'))
+    redraw(details, selected === undefined ? missingItem('rule', param('id')) : detailsOf(selected))
   }
 
   /** @param {RuleView} rule */
@@ -61,7 +48,7 @@ export function rulesPage(main, selected) {
     const { where, tenant, republish, rewrite, reject, stamp } = /** @type {Partial<Rule>} */ (definition)
     const target = republish?.topic ?? rewrite ?? reject ?? (stamp && Object.keys(stamp).join(', '))
     return [
-      element('button', { type: 'button', class: 'link', onclick: () => void select(name) }, name),
+      itemButton(name, { id: name }, details),
       withCode(filters.join(', ') + (tenant === undefined ? '' : ` in tenant ${tenant}`), where),
       withCode(action, target),
       ...[matched, applied, errors].map(amount),
@@ -75,19 +62,22 @@ export function rulesPage(main, selected) {
     ]
   }
 
-  /** @param {RuleView} rule */
-  function detailsOf(rule) {
-    return [
-      element('h3', {}, `Rule ${rule.name}`),
-      jsonBlock(rule.definition),
-      operatorControls(
-        button('Edit', () => void edit(rule.name)),
-        button('Delete', () => void remove(rule)),
-      ),
-    ]
-  }
+  return { update }
+}
 
-  return { update: async () => show(await loadRules()) }
+/** @param {RuleView} rule */
+function detailsOf({ name, definition }) {
+  const remove = async () => {
+    if (await confirmed('Delete this rule?', 'Delete', name)) await saveRule({ name }, definition)
+  }
+  return [
+    element('h3', {}, `Rule ${name}`),
+    jsonBlock(definition),
+    operatorControls(
+      button('Edit', () => editRule(name)),
+      button('Delete', remove),
+    ),
+  ]
 }
 
 /** @param {string} text @param {string | undefined} code */

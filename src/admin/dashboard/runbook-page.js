@@ -1,5 +1,6 @@
 // @ts-check
 /** @import { Page } from './page.js' */
+import { param } from './address.js'
 import { element } from './dom.js'
 
 /** @param {string} anchor @param {string} text */
@@ -7,8 +8,8 @@ export function runbookLink(anchor, text) {
   return element('a', { href: `#/runbook?${new URLSearchParams({ id: anchor })}` }, text)
 }
 
-/** Shows one entry of the runbook that the node ships. @param {HTMLElement} main @param {string | null} anchor @returns {Page} */
-export function runbookPage(main, anchor) {
+/** Shows one entry of the runbook that the node ships. @param {HTMLElement} main @returns {Page} */
+export function runbookPage(main) {
   const article = element('article', { class: 'runbook' })
   main.append(article)
   return {
@@ -19,7 +20,7 @@ export function runbookPage(main, anchor) {
         .split(/^## /m)
         .map(section => section.split(/\n\n+|\n(?= *- )/))
       const [title = 'Runbook', ...blocks] =
-        sections.find(([heading = '']) => anchorOf(heading) === anchor) ?? []
+        sections.find(([heading = '']) => anchorOf(heading) === param('id')) ?? []
       if (blocks.length === 0)
         blocks.push('This installation lacks the entry. See `docs/operate/RUNBOOK.md`.')
       article.replaceChildren(element('h2', {}, title), ...blocks.map(paragraph))

@@ -71,16 +71,15 @@ export class Branch {
     this.#own = own
     const below = samples.filter(sample => sample !== own)
     const groups = Map.groupBy(below, ({ topic }) => topic.split('/', this.levels.length + 1).at(-1) ?? '')
-    if (groups.size > 0)
-      this.#isOpen ??= groups.size <= OPEN_CHILDREN_MAX && this.levels.length < OPEN_DEPTH_MAX
+    const isSmall = groups.size <= OPEN_CHILDREN_MAX && this.levels.length < OPEN_DEPTH_MAX
+    if (groups.size > 0) this.#isOpen ??= isSmall || selected?.startsWith(`${this.#path}/`) === true
     const isOpen = this.#isOpen === true
 
     this.#toggle.toggleAttribute('disabled', groups.size === 0)
     this.#toggle.setAttribute('aria-expanded', String(isOpen))
     this.#button.setAttribute('aria-current', String(own !== undefined && own.topic === selected))
-    this.#value.className = own === undefined ? 'faint' : 'value'
-    this.#value.textContent =
-      own === undefined ? counted(below.length, 'topic') : untrustedText(preview(own)).textContent
+    this.#value.className = own === undefined || isDeletion(own) ? 'faint' : 'value'
+    this.#value.textContent = own === undefined ? counted(below.length, 'topic') : valueText(own)
     if (hasChanged && (groups.size === 0 || !isOpen) && !matchMedia('(prefers-reduced-motion)').matches)
       this.#value.animate({ color: ['var(--accent)', 'var(--accent)'], opacity: [0.4, 1] }, 600)
     if (!isOpen) groups.clear()
@@ -108,6 +107,16 @@ export class Branch {
     this.#isOpen = this.#isOpen !== true
     this.update(this.#samples, this.#selected)
   }
+}
+
+/** An empty message with the retain flag deletes the topic's retained message [MQTT-3.3.1-6]. @param {Sample} sample */
+export function isDeletion({ retain, bytes }) {
+  return retain && bytes === 0
+}
+
+/** @param {Sample} sample */
+function valueText(sample) {
+  return isDeletion(sample) ? 'retained message deleted' : untrustedText(preview(sample)).textContent
 }
 
 /** @param {readonly Sample[]} samples */

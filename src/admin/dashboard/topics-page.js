@@ -1,12 +1,13 @@
 // @ts-check
-/** @import { WholeRetainedView } from '../../schemas/admin/messages.ts' */
 /** @import { TopicsView } from '../../schemas/admin/topics.ts' */
 /** @import { Page } from './page.js' */
+/** @import { Listed } from './retained-message.js' */
 /** @import { Sample } from './topic-tree.js' */
+import { button, submitted } from './actions.js'
+import { param, paramInput, setParams } from './address.js'
 import { ask } from './api.js'
 import {
   amount,
-  button,
   clientLink,
   counted,
   element,
@@ -14,93 +15,109 @@ import {
   missingData,
   moment,
   size,
-  submitted,
+  timeOfDay,
   untrusted,
 } from './dom.js'
+import { LiveView } from './live-view.js'
 import { PayloadViewer } from './payload.js'
+import { redraw } from './redraw.js'
+import { deleteButton, findRetained, withPayload } from './retained-message.js'
 import { subscriberList } from './subscriber-list.js'
-import { Branch } from './topic-tree.js'
+import { Branch, isDeletion } from './topic-tree.js'
 
 /** The live topic tree. This page's polling keeps the nodes sampling messages. @param {HTMLElement} main @returns {Page} */
 export function topicsPage(main) {
-  const input = element('input', { required: true, value: '#', autocomplete: 'off' })
+  const input = paramInput('filter', { required: true, value: '#' })
   const pause = button('Pause', () => setPaused(!isPaused))
-  const state = element('div')
+  const paused = element('p', { class: 'missing', hidden: true })
   const root = new Branch(topic => void select(topic))
-  const about = element(
-    'div',
-    {},
-    element('p', { class: 'faint' }, 'Select a topic to see its latest message.'),
+  const subscribers = subscriberList(() => (param('subscribers') === '' ? '' : param('topic')))
+  const [about, controls] = [element('div'), element('div')]
+  const viewer = new PayloadViewer()
+  const details = element(
+    'section',
+    { class: 'details', 'aria-label': 'Latest message' },
+    about,
+    viewer.place,
+    controls,
+    subscribers.place,
   )
-  const details = element('section', { class: 'details', 'aria-label': 'Latest message' }, about)
-  const subscribers = element('div')
-  let viewer = new PayloadViewer()
-  let filter = input.value
+  const tree = element('section', { class: 'tree', 'aria-label': 'Topic tree' }, root.list)
+  const explorer = element('div', { class: 'explorer', hidden: true }, tree, details)
+  const state = new LiveView(sample)
   let isPaused = false
-  /** @type {string | undefined} */
-  let selected
-  /** The sample currently shown in `details`, as JSON, to detect changes. */
-  let shown = ''
-  let requestCount = 0
+  /** The topics that are shown, which stay the same during a pause. @type {TopicsView | undefined} */
+  let view
+  let viewAtMs = Date.now()
 
-  /** @param {boolean} paused */
-  function setPaused(paused) {
-    isPaused = paused
-    pause.textContent = paused ? 'Resume' : 'Pause'
+  /** @param {boolean} wanted */
+  function setPaused(wanted) {
+    isPaused = wanted
+    pause.textContent = isPaused ? 'Resume' : 'Pause'
+    paused.hidden = !isPaused
   }
 
-  async function refresh() {
-    const request = ++requestCount
-    const query = new URLSearchParams({ filter, ...(selected !== undefined && { topic: selected }) })
+  /** @param {AbortSignal} round */
+  async function sample(round) {
+    const topic = param('topic')
+    const query = new URLSearchParams({ filter: param('filter') || '#', ...(topic !== '' && { topic }) })
     /** @type {TopicsView} */
-    const view = await ask(`api/v1/topics?${query}`)
-    if (request !== requestCount) return
-    state.replaceChildren(...summary(view))
-    root.update(view.topics, selected)
-    const sample = view.topics.find(({ topic }) => topic === selected)
-    if (sample !== undefined && JSON.stringify(sample) !== shown) await show(sample)
+    const latest = isPaused && view !== undefined ? view : await ask(`api/v1/topics?${query}`)
+    round.throwIfAborted()
+    if (latest !== view) viewAtMs = Date.now()
+    view = latest
+    paused.textContent = `Paused. The messages are from ${timeOfDay(viewAtMs)}.`
+    explorer.hidden = false
+    root.update(view.topics, topic)
+    await showSelected(
+      topic,
+      view.topics.find(one => one.topic === topic),
+      round,
+    )
+    return summary(latest)
   }
 
-  /** @param {Sample} sample */
-  async function show(sample) {
-    shown = JSON.stringify(sample)
-    const { topic, count, payload, bytes } = sample
-    // The topic listing omits a retained payload that is only on disk or on another node, so fetch it separately.
-    const isStored = count === 0 && payload === '' && bytes > 0
-    /** @type {Sample | WholeRetainedView} */
-    const whole = isStored ? await ask(`api/v1/retained/message?${new URLSearchParams({ topic })}`) : sample
-    if (topic !== selected) return
-    about.replaceChildren(element('h2', {}, untrusted(topic)), messageFacts(sample))
-    const place = viewer.show({ ...whole, payload: whole.payload ?? payload })
-    if (!place.isConnected) details.replaceChildren(about, place, subscribers)
+  /** @param {string} topic @param {Sample | undefined} latest @param {AbortSignal} round */
+  async function showSelected(topic, latest, round) {
+    const retained = topic === '' ? undefined : await findRetained(topic)
+    // The tree omits a retained payload that is only on disk or on another node.
+    const isStored = latest?.count === 0 && latest.payload === '' && retained !== undefined
+    const whole = isStored ? await withPayload(retained) : latest
+    round.throwIfAborted()
+    const hint =
+      topic === '' ? 'Select a topic to see its latest message.' : 'The tree has no message on this topic.'
+    redraw(
+      about,
+      topic === '' ? '' : element('h2', {}, untrusted(topic)),
+      latest === undefined ? element('p', { class: 'faint' }, hint) : messageFacts(latest, retained),
+    )
+    viewer.place.hidden = latest === undefined || isDeletion(latest)
+    if (latest !== undefined) viewer.show(whole?.payload ? whole : latest)
+    const showSubscribers = button('Show subscribers', () => void setParams({ subscribers: 'open' }))
+    redraw(
+      controls,
+      element(
+        'div',
+        { class: 'line' },
+        topic === '' || param('subscribers') !== '' ? '' : showSubscribers,
+        retained && deleteButton(retained, 'Delete the retained message'),
+      ),
+    )
   }
 
   /** @param {string} topic */
   async function select(topic) {
-    selected = topic
-    subscribers.replaceChildren(
-      element(
-        'p',
-        {},
-        button('Show subscribers', () => subscribers.replaceChildren(subscriberList(topic))),
-      ),
-    )
-    shown = ''
-    viewer = new PayloadViewer()
-    await refresh()
+    viewer.resetFormat()
+    await setParams({ topic, subscribers: '', page: '' })
     details.scrollIntoView({ block: 'nearest' })
   }
 
   async function applyFilter() {
-    const previous = filter
-    filter = input.value
+    const filter = input.value
+    // An invalid filter is refused here, and the tree stays as it is.
+    await ask(`api/v1/topics?${new URLSearchParams({ filter, limit: '1' })}`)
     setPaused(false)
-    try {
-      await refresh()
-    } catch (problem) {
-      filter = previous
-      throw problem
-    }
+    if (input.isConnected) void setParams({ filter })
   }
 
   main.append(
@@ -111,15 +128,16 @@ export function topicsPage(main) {
       element('button', {}, 'Apply'),
       pause,
     ),
-    state,
-    element(
-      'div',
-      { class: 'explorer' },
-      element('section', { class: 'tree', 'aria-label': 'Topic tree' }, root.list),
-      details,
-    ),
+    paused,
+    state.place,
+    explorer,
   )
-  return { update: () => (isPaused ? undefined : refresh()) }
+  return {
+    async update() {
+      subscribers.update()
+      await state.update()
+    },
+  }
 }
 
 /** @param {TopicsView} view */
@@ -140,13 +158,15 @@ function summary(view) {
   ]
 }
 
-/** @param {Sample} sample */
-function messageFacts({ count, atMs, publisher, qos, retain, bytes }) {
+/** @param {Sample} sample @param {Listed | undefined} retained */
+function messageFacts(sample, retained) {
+  const { count, atMs, publisher, qos, bytes } = sample
   return facts([
     ['published', atMs === null ? 'by the broker' : moment(atMs)],
     ['publisher', publisher === null ? '–' : clientLink(publisher)],
-    ['QoS', retain ? `${qos}, retained` : qos],
-    ['size', size(bytes)],
+    ['QoS', qos],
+    ['size', isDeletion(sample) ? 'empty, to delete the retained message' : size(bytes)],
+    ['retained message', retained === undefined ? 'none' : size(retained.bytes)],
     ['messages sampled', amount(count)],
   ])
 }

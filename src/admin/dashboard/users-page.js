@@ -1,8 +1,9 @@
 // @ts-check
 /** @import { RoleView, TenantView, UserView } from '../../schemas/admin/directory.ts' */
 /** @import { Page } from './page.js' */
+import { button } from './actions.js'
 import { operatorControls } from './caller.js'
-import { button, element, untrustedText } from './dom.js'
+import { element, untrustedText } from './dom.js'
 import { JsonField } from './json-text.js'
 import { RecordList } from './record-list.js'
 
@@ -24,9 +25,8 @@ export function usersPage(main) {
     operatorControls(
       button('Edit', () => editUser(users, user)),
       ' ',
-      button(
-        user.disabled ? 'Enable' : 'Disable',
-        () => void users.write('PATCH', user, { disabled: !user.disabled }),
+      button(user.disabled ? 'Enable' : 'Disable', () =>
+        users.write('PATCH', user, { disabled: !user.disabled }),
       ),
       ' ',
       users.deleteButton(user, 'Delete this user? Its sessions and their queued messages are deleted too.'),
@@ -67,8 +67,8 @@ export function usersPage(main) {
   )
   return {
     update: async () => {
-      const [{ enabled }] = await Promise.all([users.update(), roles.update(), tenants.update()])
-      disabled.hidden = enabled
+      await Promise.all([users.update(), roles.update(), tenants.update()])
+      disabled.hidden = users.isEnabled
     },
   }
 }

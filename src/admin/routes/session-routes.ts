@@ -104,7 +104,13 @@ export function addSessionRoutes(api: AdminApi, { source, control, routing }: No
       const nodes = adminNodes(status).filter(isWanted)
       const failed = failedNodes(status).filter(isWanted)
       if (nodes.length + failed.length === 0) refuse('BAD_REQUEST', `the cluster has no node ${node}`)
-      const { views, unresponsive, outdated } = await ask(sortedSessionOps.here, validQuery(query), nodes)
+      const { each, views, ...missing } = await ask(sortedSessionOps.here, validQuery(query), nodes)
+      // The query is valid, so a node that refuses it is too old to know one of its parameters.
+      const outdated = [
+        ...missing.outdated,
+        ...each.flatMap(one => (one.response?.status === 400 ? one.nodeId : [])),
+      ]
+      const unresponsive = missing.unresponsive.filter(nodeId => !outdated.includes(nodeId))
       for (const { nodeId, sessions } of views) for (const session of sessions) session.nodeId = nodeId
       return {
         ...mergeSorted(views, query),

@@ -19,6 +19,7 @@ export function sessionSorter(
 ) {
   return oneAtATime(async (query: SortedSessionsQuery): Promise<SortedSessions> => {
     const { prefix, connected, limit, after, afterValue = 0 } = query
+    const text = query.text?.toLowerCase()
     const matches = detailsMatcher(query)
     const compare = sessionOrder(query.sort)
     const start =
@@ -30,6 +31,7 @@ export function sessionSorter(
       const last = page.sessions[limit - 1]
       for (const clientId of clientIds.slice(at, at + SESSIONS_PER_TURN)) {
         if (!clientId.startsWith(prefix) || queueNameOf(clientId) !== undefined) continue
+        if (text !== undefined && !clientId.toLowerCase().includes(text)) continue
         const session = source.describe(clientId)
         if (session === undefined || connected === !session.connected || !matches(session)) continue
         page.total++

@@ -6,6 +6,10 @@ import { operation } from './operation.ts'
 import { localSessionSchema, sessionsQuerySchema, type LocalSessionView } from './sessions.ts'
 
 const querySchema = sessionsQuerySchema.omit({ all: true, next: true }).extend({
+  text: sessionsQuerySchema.shape.prefix
+    .unwrap()
+    .optional()
+    .describe('Only client ids that contain this text, ignoring case.'),
   sort: z
     .enum(['clientId', 'queued', 'dropped'])
     .default('clientId')
