@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 // Launcher. It uses only old syntax, so that an old Node.js can print a clear error. It finds a recent enough runtime and
 // starts the CLI from cli/ (in a clone) or dist/ (in an installed package).
-import { spawn } from 'child_process'
+import { spawn, spawnSync } from 'child_process'
 import { existsSync } from 'fs'
 import module from 'module'
 import os from 'os'
@@ -76,6 +76,15 @@ function isSet(flag) {
   return flag.test(process.execArgv.concat(process.env.NODE_OPTIONS).join())
 }
 
+/** Returns the flags of `v8Flags` that this Node.js binary accepts. V8 renames and removes flags, and Node.js exits on an unknown one. */
+function acceptedFlags(node) {
+  const accepts = flags => {
+    const { error, status } = spawnSync(node, flags.concat('--version'), { stdio: 'ignore' })
+    return error !== undefined || status === 0
+  }
+  return accepts(v8Flags) ? v8Flags : v8Flags.filter(flag => accepts([flag]))
+}
+
 function fail(message) {
   process.stderr.write('grapevine: ' + message + '\n')
   process.exit(1)
@@ -83,7 +92,7 @@ function fail(message) {
 
 // Runs the command under another Node.js binary. The IPC channel tells that child when this process has ended, even by kill -9.
 function runWith(node) {
-  const argv = v8Flags.concat(
+  const argv = acceptedFlags(node).concat(
     process.execArgv.filter(flag => /^--max[-_].*size=/.test(flag)),
     fileURLToPath(import.meta.url),
     process.argv.slice(2),
@@ -188,8 +197,10 @@ if (process.platform === 'win32' && isServing) {
   else runWith(node)
 } else if (isServing && !isSet(/max[-_]semi[-_]space[-_]size/) && !process.connected) {
   // Most of the V8 flags and glibc variables defined above are read only at start-up, so the process replaces itself.
-  const argv = [process.execPath].concat(v8Flags, process.execArgv, process.argv.slice(1))
-  process.execve(process.execPath, argv, env)
+  const missing = acceptedFlags(process.execPath).filter(flag => process.execArgv.indexOf(flag) === -1)
+  const argv = [process.execPath].concat(missing, process.execArgv, process.argv.slice(1))
+  if (missing.length === 0) runHere()
+  else process.execve(process.execPath, argv, env)
 } else {
   runHere()
 }

@@ -1,6 +1,7 @@
+/// <reference types="node" preserve="true" />
 /** The public API of the package. */
 export { createNode } from './node/wiring/create-node.ts'
-export type { NodeComponents } from './node/wiring/startup.ts'
+export type { NodeComponents } from './node/wiring/node-components.ts'
 export type { GrapevineNode, NodeDrainOptions } from './node/grapevine-node.ts'
 export type { MessageHandler, SubscribeOptions, Subscription } from './embedding/messaging-api.ts'
 export type { MessageProperties, OutgoingMessage, ReceivedMessage } from './mqtt/in-process/messages.ts'

@@ -1,7 +1,7 @@
 import type { CommandModule } from 'yargs'
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
 import { firstClientWorker } from '../../src/config/worker-count.ts'
-import type { NodeComponents } from '../../src/node/wiring/startup.ts'
+import type { NodeComponents } from '../../src/node/wiring/node-components.ts'
 import { connectHostedCoordination } from '../../src/node/wiring/hosted-coordination.ts'
 import { createLogger } from '../../src/observability/logger.ts'
 import type { FormerWorkersUpdate, FromNodeProcess, ToNodeProcess } from '../../src/workers/node-protocol.ts'

@@ -15,16 +15,9 @@ import { socketCarrier } from './channel-carrier.ts'
 import { ChannelStream, nullListener } from './channel-stream.ts'
 import { peerChannels } from './hello-codec.ts'
 import type { PeerRoute } from './peer-route.ts'
+import type { SiblingOptions } from './sibling-options.ts'
 import { decodeCall, encodeCall, isProof, machineName, newChallenge } from './sibling-proof.ts'
 import { SocketDirectory } from './socket-directory.ts'
-
-/** How the nodes on one machine find and authenticate each other. */
-export interface SiblingOptions {
-  /** Directory for the sockets; created if missing. */
-  readonly directory: string
-  /** Shared secret of at least 32 characters, regenerated each time the group of nodes starts. */
-  readonly secret: string
-}
 
 const SECRET_LENGTH_MIN = 32
 /** Time allowed for an inbound socket to authenticate. */

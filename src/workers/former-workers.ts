@@ -10,7 +10,7 @@ import type { NodeConfig } from '../config/schema.ts'
 import { workerCount } from '../config/worker-count.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
-import type { SiblingOptions } from '../mesh/sibling-sockets.ts'
+import type { SiblingOptions } from '../mesh/sibling-options.ts'
 import { startNodeProcesses } from './node-processes.ts'
 import { workerConfig, workerIndices, WORKERS_DIR } from '../config/worker-plan.ts'
 

@@ -2,7 +2,7 @@ import type { ConfigOrigin } from '../config/config-reload.ts'
 import type { NodeConfig } from '../config/schema.ts'
 import type { ErrorCode } from '../../core/errors.ts'
 import type { NodeId } from '../../core/ids.ts'
-import type { SiblingOptions } from '../mesh/sibling-sockets.ts'
+import type { SiblingOptions } from '../mesh/sibling-options.ts'
 
 /** The first IPC message to a node or worker process. Closing the IPC channel tells the process to stop. */
 export interface ToNodeProcess {

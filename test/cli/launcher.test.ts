@@ -1,6 +1,15 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { cleanEnvironment, grapevine } from './run-cli.ts'
@@ -56,6 +65,23 @@ describe('bin/grapevine.js', () => {
     const { stderr } = runAs(onOldNode, join(installed, 'bin', 'grapevine.js'), 'status')
     assert.match(stderr, /this copy is incomplete/)
   })
+
+  for (const removed of ['--no-memory-reducer', '--max-semi-space-size'])
+    it(`starts with the other V8 flags on a Node.js that lacks ${removed}`, () => {
+      const launcher = join(installed, 'bin', 'grapevine.js')
+      writeFileSync(launcher, readFileSync(launcher, 'utf8').replace(`'${removed}`, "'--removed-from-v8"))
+      mkdirSync(join(installed, 'dist', 'cli'), { recursive: true })
+      const main = 'export const main = () => console.error(process.execArgv.join("\\n"))'
+      writeFileSync(join(installed, 'dist', 'cli', 'main.js'), main)
+      mkdirSync(join(project, 'node_modules', '.bin'))
+      symlinkSync(process.execPath, join(project, 'node_modules', '.bin', 'node'))
+      for (const disguise of ['', onOldNode]) {
+        const { status, stderr } = runAs(disguise, launcher, 'start')
+        assert.equal(status, 0, stderr)
+        assert.equal(stderr.match(/^--no-flush-bytecode$/gm)?.length, 1)
+        assert.doesNotMatch(stderr, /removed-from-v8/)
+      }
+    })
 
   it('writes a compile cache to the user’s cache directory', () => {
     const caches = join(project, 'caches')

@@ -1,4 +1,8 @@
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import tls from 'node:tls'
 import { TlsEngines } from '../../src/node/wiring/tls-engines.ts'
 import { nodeTlsSetting, tlsFlags } from '../../src/listeners/tls-policy.ts'
@@ -32,6 +36,29 @@ describe("settings that select Node's TLS", () => {
       Object.assign(tls, { [name]: original })
       assert.equal(setting, `tls.${name}`)
     })
+
+  /** Evaluates `nodeTlsSetting(argument)` in a new process. */
+  const settingUnder = (flag: string, argument: string): string => {
+    const policy = JSON.stringify(import.meta.resolve('../../src/listeners/tls-policy.ts'))
+    const script = `import(${policy}).then(({ nodeTlsSetting }) => console.log(nodeTlsSetting(${argument})))`
+    return execFileSync(process.execPath, ['--no-warnings', flag, '-e', script], { encoding: 'utf8' }).trim()
+  }
+
+  it('do not include the cipher list that Node.js was built with', () => {
+    // With the flag hidden, the process looks like a build that has this list as its default.
+    assert.equal(settingUnder('--tls-cipher-list=HIGH:!kDHE', '{ execArgv: [], env: {} }'), 'undefined')
+  })
+
+  it('include a cipher list in a configuration file of Node.js', () => {
+    const directory = mkdtempSync(join(tmpdir(), 'grapevine-node-config-'))
+    try {
+      const file = join(directory, 'node.config.json')
+      writeFileSync(file, JSON.stringify({ nodeOptions: { 'tls-cipher-list': 'HIGH' } }))
+      assert.equal(settingUnder(`--experimental-config-file=${file}`, ''), 'tls.DEFAULT_CIPHERS')
+    } finally {
+      rmSync(directory, { recursive: true })
+    }
+  })
 
   it('are passed to workers with their values', () => {
     const flags = ['--force-fips', '--tls-cipher-list', 'HIGH', '--tls-keylog=keys']
