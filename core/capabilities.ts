@@ -33,6 +33,8 @@ export const capabilities = {
   userChecks: { protocolLevel: 5 },
   /** The member reads the access part of a migrating session (coordination/WIRE.md). */
   accessParts: { protocolLevel: 5 },
+  /** The member accepts the loss records of a member that drains or has failed (PROTOCOL 1.21). */
+  lossHandover: { protocolLevel: 5 },
 } satisfies Record<string, Requirement>
 
 export type Capability = keyof typeof capabilities

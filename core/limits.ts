@@ -437,6 +437,14 @@ export const limits = {
   /** In-flight messages of a session that the admin API shows, and as many queued ones. */
   shownMessagesMax: 50,
   shownPayloadBytesMax: 4096,
+  /** Of a member's loss records for requested reasons, and separately of those for the others. */
+  lossRecordsMax: 20_000,
+  /** How long a loss record outlasts its last loss. */
+  lossRetentionMs: 7 * 24 * 3_600_000,
+  lossTopicsMax: 3,
+  /** Length at which a loss record truncates names and topics. */
+  lossTextLengthMax: 256,
+  listedLossesMax: 1000,
   clientHistoryEventsPerClientMax: 20,
   clientHistoryEventsMax: 20_000,
   /** Length at which the client history truncates names, topics and details. */

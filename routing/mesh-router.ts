@@ -7,6 +7,7 @@
  * shared subscription. A `redispatch` may cause a duplicate.
  */
 import type { ClientId, Incarnation, NodeId } from '../core/ids.ts'
+import { groupDiscard } from '../core/losses/discards.ts'
 import { limits } from '../core/limits.ts'
 import type { RetainedEntry } from '../core/ports/retained.ts'
 import type {
@@ -302,10 +303,7 @@ export class MeshRouter implements PublishRouter {
     const mayAsk = attempt <= 2 * nodeCount && (!wasRefused || among <= eligibility.connected)
     const asked = mayAsk ? this.#shared.askNext(this.#remote.unknownNodes, fallback, nodeId) : undefined
     const chosen = mayTry ? (asked ?? fallback) : undefined
-    if (chosen === undefined) {
-      this.#shared.stats.nobody++
-      return
-    }
+    if (chosen === undefined) return this.#discardShared(publication, target)
     this.#shared.stats.redispatched++
     this.local.journal.atomically(() => this.#give(chosen, publication, group, target, acceptance, attempt))
   }
@@ -322,10 +320,7 @@ export class MeshRouter implements PublishRouter {
     const fallback = this.#shared.choosePlanned(group, again, to) ?? this.#unknownBut(this.self)
     const asked = again.qos > 0 ? this.#shared.askNext(this.#remote.unknownNodes, fallback) : undefined
     const chosen = asked ?? fallback
-    if (chosen === undefined) {
-      this.#shared.stats.nobody++
-      return
-    }
+    if (chosen === undefined) return this.#discardShared(publication, target)
     this.#shared.stats.redispatched++
     this.local.journal.atomically(() => {
       if (again.qos === 2 && again.id !== undefined)
@@ -381,8 +376,13 @@ export class MeshRouter implements PublishRouter {
     const fallback = known ?? (mayAsk ? this.#unknownBut(undefined) : undefined)
     const asked = mayAsk ? this.#shared.askNext(this.#remote.unknownNodes, fallback) : undefined
     const chosen = asked ?? fallback
-    if (chosen === undefined) this.#shared.stats.nobody++
+    if (chosen === undefined) this.#discardShared(publication, target)
     else this.#give(chosen, publication, group, target, acceptance, 0)
+  }
+
+  #discardShared(publication: Publication, target: SharedTarget): void {
+    this.#shared.stats.nobody++
+    this.local.discards.report(groupDiscard(target, 'group-empty', publication))
   }
 
   #give(

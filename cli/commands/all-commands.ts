@@ -27,6 +27,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, Loader>>>> = {
   'Manage clients': {
     sessions: async () => (await import('./admin/sessions.ts')).sessionsCommand,
     history: async () => (await import('./admin/history.ts')).historyCommand,
+    losses: async () => (await import('./admin/losses.ts')).lossesCommand,
     subscribers: async () => (await import('./admin/subscribers.ts')).subscribersCommand,
     kick: async () => (await import('./admin/ban.ts')).kickCommand,
     ban: async () => (await import('./admin/ban.ts')).banCommand,

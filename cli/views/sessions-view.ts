@@ -8,9 +8,11 @@ import type {
   SessionDetailsView,
   SessionPageView,
 } from '../../src/schemas/admin/sessions.ts'
+import type { LossView } from '../../src/schemas/admin/losses.ts'
 import type { SubscribedView } from '../../src/schemas/admin/subscriptions.ts'
 import { listingNotes } from '../admin/listing.ts'
 import { dateTime, duration } from '../../core/time-text.ts'
+import { lossLine } from './losses-view.ts'
 import { indentedTable, itemTable, printableName, table } from './table.ts'
 
 const PAYLOAD_CHARACTERS = 60
@@ -38,11 +40,11 @@ export function renderSessions(page: SessionPageView, nowMs: number, isClusterWi
 
 /** Renders the output of `grapevine sessions ID`. `remark` explains why details are missing. */
 export function renderSession(
-  details: SessionDetailsView,
+  details: SessionDetailsView & { readonly losses?: readonly LossView[] | undefined },
   remark: string | undefined,
   nowMs: number,
 ): string {
-  const { owner, local, contents } = details
+  const { owner, local, contents, losses = [] } = details
   const lines: string[][] = []
   if (owner === null) {
     lines.push(['owner', 'none in the coordination store'])
@@ -73,7 +75,8 @@ export function renderSession(
     ...indentedTable(lines),
     ...connectionLines(details),
     ...willLines(details),
-    ...(local === null || contents === undefined ? [] : contentLines(local, contents)),
+    ...(local === null || contents === undefined ? [] : contentLines(local, contents, nowMs)),
+    ...(losses.length === 0 ? [] : ['', 'losses', ...losses.map(loss => `  ${lossLine(loss)}`)]),
     ...(remark === undefined ? [] : ['', remark]),
   ].join('\n')
 }
@@ -138,7 +141,7 @@ function factLines(
   ]
 }
 
-function contentLines(local: LocalSessionView, contents: SessionContentsView): string[] {
+function contentLines(local: LocalSessionView, contents: SessionContentsView, nowMs: number): string[] {
   const { subscriptions, inflight, queued } = contents
   const subscriptionRows = subscriptions.map(({ filter, qos, noLocal, retainAsPublished, identifier }) => {
     const options = [
@@ -149,11 +152,22 @@ function contentLines(local: LocalSessionView, contents: SessionContentsView): s
     return [printableName(filter), String(qos), options.filter(Boolean).join(', ')]
   })
   const messageColumns = ['QOS', 'BYTES', 'PAYLOAD']
+  const canExpire = queued.some(({ expiresAtMs }) => expiresAtMs !== undefined)
+  const queuedRows = queued.map(message => [...messageRow(message), ...expiryCell(message, nowMs)])
   return [
     ...section(['SUBSCRIPTION', 'QOS', 'OPTIONS'], subscriptionRows, local.subscriptions),
     ...section(['IN FLIGHT', ...messageColumns], inflight.map(messageRow), local.inflight),
-    ...section(['QUEUED', ...messageColumns], queued.map(messageRow), local.queued - local.inflight),
+    ...section(
+      ['QUEUED', ...messageColumns, ...(canExpire ? ['EXPIRES'] : [])],
+      queuedRows,
+      local.queued - local.inflight,
+    ),
   ]
+}
+
+function expiryCell({ expiresAtMs }: SessionContentsView['queued'][number], nowMs: number): string[] {
+  if (expiresAtMs === undefined) return []
+  return [expiresAtMs > nowMs ? `in ${duration(expiresAtMs - nowMs)}` : 'has expired, and will not be sent']
 }
 
 function section(header: string[], rows: string[][], total: number): string[] {

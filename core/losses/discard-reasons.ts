@@ -1,7 +1,7 @@
 interface ReasonFacts {
   /** Completes "discarded, because …". */
   readonly because: string
-  /** True if a client or an operator has asked for it, so that it causes no warning. */
+  /** True if a client or an operator has asked for it, if only by choosing QoS 0, so that it causes no warning. */
   readonly isRequested: boolean
 }
 
@@ -11,7 +11,7 @@ export const discardReasons = {
   full: { because: 'the backlog was at its limit', isRequested: false },
   trimmed: { because: 'the stream log was at its size', isRequested: true },
   'too-large': { because: 'the message exceeded the client’s Maximum Packet Size', isRequested: false },
-  'too-slow': { because: 'the client was reading too slowly for QoS 0', isRequested: false },
+  'too-slow': { because: 'the client was reading too slowly for QoS 0', isRequested: true },
   denied: { because: 'access was denied after the message had been accepted', isRequested: true },
   outdated: { because: 'a newer retained message had arrived first', isRequested: true },
   offline: { because: 'the client was offline, and QoS 0 is not queued', isRequested: true },
@@ -25,8 +25,13 @@ export const discardReasons = {
   deleted: { because: 'an operator deleted the session, the queue or the message', isRequested: true },
   purged: { because: 'an operator purged the queue', isRequested: true },
   'group-empty': { because: 'the shared subscription had no member left', isRequested: true },
-  'node-forgotten': { because: 'their node was offline, and was forgotten', isRequested: false },
+  'node-forgotten': { because: 'that node was offline, and was forgotten', isRequested: false },
   damaged: { because: 'the disk was damaged, and no replica had the message', isRequested: false },
 } as const satisfies Record<string, ReasonFacts>
 
 export type DiscardReason = keyof typeof discardReasons
+
+/** A reason that only a newer version knows counts as not requested. */
+export function isRequested(reason: DiscardReason): boolean {
+  return (discardReasons[reason] as ReasonFacts | undefined)?.isRequested === true
+}

@@ -4,10 +4,10 @@ import type { Publication } from '../publication.ts'
 import type { DiscardReason } from './discard-reasons.ts'
 
 /**
- * `session`: a client's session or a queue partition, named by its client id. `outbox`: the messages for another node, whose subscribers
- * are not known here. `group`: a shared subscription, named by its `$share/` filter.
+ * `session`: a client's session or a queue partition, named by its client id. `group`: a shared subscription, named by its `$share/`
+ * filter. `to-node` and `from-node`: the messages on their way to or from that node, whose subscribers are not known.
  */
-export type ReceiverKind = 'session' | 'outbox' | 'group'
+export type ReceiverKind = 'session' | 'group' | 'to-node' | 'from-node'
 
 export interface Discard {
   readonly kind: ReceiverKind

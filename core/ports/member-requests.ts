@@ -8,6 +8,21 @@ export interface MemberRequests {
   serve(answer: (question: Uint8Array) => Promise<Uint8Array>): void
 }
 
+/** Passes the requests that begin with `firstByte` to `answer`, and returns the port for all others. */
+export function splitRequests(
+  requests: MemberRequests,
+  firstByte: number,
+  answer: (question: Uint8Array) => Promise<Uint8Array>,
+): MemberRequests {
+  let answerOther: typeof answer | undefined
+  requests.serve(async question => {
+    if (question[0] === firstByte) return answer(question)
+    if (answerOther === undefined) throw new Error('this node is not serving requests yet')
+    return answerOther(question)
+  })
+  return { ask: (nodeId, question) => requests.ask(nodeId, question), serve: other => (answerOther = other) }
+}
+
 /** Encodes a request or a response. */
 export function encodeFrame(frame: object): Uint8Array {
   return Buffer.from(JSON.stringify(frame))

@@ -235,11 +235,11 @@ groups:
           summary: '{{ $value }} members of etcd are down; another failure may end its quorum'
           runbook: An etcd member is down
       - alert: GrapevineMessagesLost
-        expr: sum without (worker) (increase(grapevine_messages_dropped_total{cause=~"session_full|outbox_full"}[5m])) > 0
+        expr: sum without (worker) (increase(grapevine_messages_lost_total[1h])) > 0
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} is dropping QoS 1 or 2 messages: {{ $labels.cause }}'
-          runbook: A subscriber is too slow
+          summary: '{{ $labels.instance }} has discarded messages although nobody had asked for it; see grapevine losses'
+          runbook: Messages were lost
       - alert: GrapevineSlow
         expr: nodejs_eventloop_lag_p99_seconds > 0.5 and ignoring (worker) instance:grapevine_up
         for: 5m

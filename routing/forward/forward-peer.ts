@@ -39,6 +39,8 @@ export class ForwardPeer {
   isResumed = false
   /** True if this incarnation announced that it is leaving and holds no sessions. */
   isLeaving = false
+  /** True if the node was forgotten while it may have had sessions. Otherwise no session needs the messages that are left for it. */
+  hasLostSessions = false
   /** True if the member was last seen draining, as it does before a planned restart. */
   isDraining = false
   /**

@@ -18,6 +18,7 @@ import type { ForwardQueueStatus } from './forwarder-stats.ts'
 import type { OutgoingForward } from './outgoing-forwards.ts'
 import { Outbox, outboxBacklogs, type OutboxSweeper } from './outbox.ts'
 import { PeerQueue, type OutboxLimits, type Undelivered } from './peer-queue.ts'
+import { discardForwards } from './forward-discards.ts'
 import type { ForwardContext } from './forward-context.ts'
 
 export type ForwardMember = PeerAddress & Partial<Pick<Member, 'state'>>
@@ -128,10 +129,10 @@ export class ForwardPeers {
   }
 
   /** Stops spooling for a node until it rejoins, and passes it to `empty`. Does nothing and returns false if the node is a member. */
-  forget(nodeId: NodeId): boolean {
+  forget(nodeId: NodeId, hasLostSessions = true): boolean {
     const peer = this.#byId.get(nodeId)
     if (peer?.presence === 'member') return false
-    if (peer !== undefined) this.#forget(peer)
+    if (peer !== undefined) this.#forget(peer, hasLostSessions)
     return true
   }
 
@@ -155,13 +156,15 @@ export class ForwardPeers {
   empty(peer: ForwardPeer): void {
     const { nodeId, queue } = peer
     if (!this.#isRouting) return
-    const count = queue.abandon(
+    const discarded = queue.abandon(
       // A node sends its due ACCEPTs before it announces its departure, so the rest is treated as undelivered.
       entry => isForSharedSubscription(entry) && (peer.isLeaving || !mayBeDelivered(entry)),
       undelivered => this.#listener.onTakenBack(nodeId, undelivered),
     )
-    this.#context.stats.abandoned += count
-    peer.discardedCount += count
+    if (peer.hasLostSessions) {
+      discardForwards({ ...this.#context, nodeId }, 'node-forgotten', discarded)
+      peer.discardedCount += discarded.length
+    }
     peer.updateFull()
     queue.refill()
     if (queue.count > 0 || peer.discardedCount === 0) return
@@ -216,7 +219,7 @@ export class ForwardPeers {
   #onGone(peer: ForwardPeer): void {
     const { nodeId } = peer
     if (peer.isLeaving && peer.queue.isInMemory) {
-      this.#forget(peer)
+      this.#forget(peer, false)
       return
     }
     peer.cancelWatch()
@@ -243,7 +246,8 @@ export class ForwardPeers {
     )
   }
 
-  #forget(peer: ForwardPeer): void {
+  #forget(peer: ForwardPeer, hasLostSessions: boolean): void {
+    peer.hasLostSessions = hasLostSessions
     this.#offline.delete(peer.nodeId)
     peer.forgotten()
     this.empty(peer)

@@ -240,7 +240,22 @@ export class ForwardReceiver {
   #takeIfExpired(from: Sender, { publication, sequence, target }: ForwardedPublish, nowMs: number): boolean {
     if (publication.expiresAtMs === undefined || publication.expiresAtMs > nowMs) return false
     this.stats.expired++
-    if (sequence > 0 && target === undefined) this.#components.local.deliverExpired(publication, from)
+    if (sequence === 0) return true
+    const { local } = this.#components
+    // A forward that is sent again after a reconnect may have been delivered before it expired.
+    const wasSent = target !== undefined || publication.id === undefined
+    if (wasSent || !local.seen.has(publication.id)) {
+      const receiver = { kind: 'from-node', name: from.nodeId ?? '' } as const
+      local.discards.report({
+        ...receiver,
+        reason: 'expired',
+        publication,
+        count: 1,
+        wasSent,
+        isStored: true,
+      })
+    }
+    if (target === undefined) local.deliverExpired(publication, from)
     return true
   }
 

@@ -23,6 +23,7 @@ import { isForGroup, qosOf, withExpiry, withoutTarget } from '../wire/forward-co
 import { CountingAcceptance } from '../../core/counting-acceptance.ts'
 import type { Outbox } from './outbox.ts'
 import { OutgoingForwards, type OutgoingForward } from './outgoing-forwards.ts'
+import { discardForwards } from './forward-discards.ts'
 import type { ForwardContext } from './forward-context.ts'
 
 export interface OutboxLimits {
@@ -156,7 +157,7 @@ export class PeerQueue implements Backlog {
     } else if (this.#dropsAtLimit && this.#fitsWithoutExpired(frame)) {
       this.#store({ frame, expiresAtMs, acceptance, publisher })
     } else if (this.#dropsAtLimit) {
-      this.#components.stats.outboxDropped++
+      discardForwards(this.#components, 'full', [{ frame, expiresAtMs, publisher }])
       this.#added--
     } else {
       acceptance?.expect()
@@ -260,27 +261,30 @@ export class PeerQueue implements Backlog {
   #dropHeld(): void {
     const held = this.#held
     this.#held = []
+    discardForwards(this.#components, 'full', held)
     for (const { acceptance } of held) acceptance?.settle()
-    this.#components.stats.outboxDropped += held.length
     this.#added -= held.length
   }
 
   /**
    * Empties the in-memory window as if the peer had refused the matching entries and accepted the others. Returns the
-   * number of publications that are discarded instead of being passed to `redispatch`.
+   * publications that are discarded instead of being passed to `redispatch`.
    */
-  abandon(isWanted: (entry: OutgoingForward) => boolean, redispatch: (one: Undelivered) => void): number {
-    let count = 0
+  abandon(
+    isWanted: (entry: OutgoingForward) => boolean,
+    redispatch: (one: Undelivered) => void,
+  ): OutgoingForward[] {
+    const discarded: OutgoingForward[] = []
     this.#acceptedAtMs = undefined
     for (let entry = this.#outgoing.first; entry !== undefined; entry = this.#outgoing.first) {
       const undelivered = isWanted(entry) ? this.refused(entry.sequence) : undefined
       if (undelivered !== undefined) redispatch(undelivered)
-      if (!entry.isRefused) count++
+      if (!entry.isRefused) discarded.push(entry)
       entry.isResendDue = false
       this.#outgoing.accept(entry.sequence)
     }
     this.#updateFull()
-    return count
+    return discarded
   }
 
   /** Stops reading the outbox, because the local store is about to close. */
@@ -344,14 +348,13 @@ export class PeerQueue implements Backlog {
   }
 
   #take({ position, expiresAtMs, publisher, frame, gate }: GatedRecord): void {
-    const { clock, timeline, stats } = this.#components
+    const { clock, timeline } = this.#components
     if (!this.#outbox.isUnread(position)) return // the sweep has removed it
     this.#outbox.taken(position)
     if (expiresAtMs !== undefined && expiresAtMs <= timeline.now()) {
-      if (frame.length > 0) stats.outboxExpired++
       // The record leaves ahead of those in the window, so it must not count towards `hasPassed`.
       if (this.#outgoing.count > 0) this.#added--
-      this.#outbox.remove(position, frame.length, publisher)
+      this.#removeExpired([{ position, frame, publisher, expiresAtMs }])
     } else {
       // Copy the frame, because sending modifies it.
       const copy = Uint8Array.from(frame)
@@ -367,12 +370,17 @@ export class PeerQueue implements Backlog {
     const unread = records.filter(({ position }) => this.#outbox.isUnread(position))
     const inWindow =
       this.#isOffline && unread.length < records.length ? this.#outgoing.extract(isExpired) : []
-    for (const { position, frame, publisher } of [...unread, ...inWindow])
-      this.#outbox.remove(position, frame.length, publisher)
-    this.#components.stats.outboxExpired += unread.length + inWindow.length
+    this.#removeExpired([...unread, ...inWindow])
     this.#added -= unread.length + inWindow.length
     if (unread.length > 0) this.#newest.length = 0
     this.#useFreedSpace()
+  }
+
+  #removeExpired(records: readonly OutboxRecord[]): void {
+    discardForwards(this.#components, 'expired', records, () => {
+      for (const { position, frame, publisher } of records)
+        this.#outbox.remove(position, frame.length, publisher)
+    })
   }
 
   #hasRoom(): boolean {

@@ -3,6 +3,7 @@ import type { Readable } from 'node:stream'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { ConnectorControl } from '../../core/ports/connectors.ts'
 import type { BanControl } from '../../core/ports/operator/bans.ts'
+import type { LossSource } from '../../core/ports/storage/loss-journal.ts'
 import type { ClientHistorySource } from '../../core/ports/operator/client-history.ts'
 import type { TopicSampling } from '../../core/ports/operator/topic-samples.ts'
 import type { UserControl } from '../../core/ports/operator/users.ts'
@@ -49,6 +50,7 @@ export interface NodePorts {
   readonly rebalancing: Rebalancing
   readonly bans: BanControl
   readonly history: ClientHistorySource
+  readonly lossRecords: LossSource
   readonly messages: MessageControl
   readonly topics: TopicSampling
   readonly tracing: TraceControl

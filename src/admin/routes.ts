@@ -4,6 +4,7 @@ import { addConnectorRoutes } from './routes/connector-routes.ts'
 import { addDirectoryRoutes } from './routes/directory-routes.ts'
 import { addHealthRoutes } from './routes/health-routes.ts'
 import { addHistoryRoutes } from './routes/history-routes.ts'
+import { addLossRoutes } from './routes/loss-routes.ts'
 import { addMessageRoutes } from './routes/message-routes.ts'
 import { addModeRoutes } from './routes/mode-routes.ts'
 import { addNodeSettingRoutes } from './routes/node-setting-routes.ts'
@@ -28,6 +29,7 @@ export const ROUTES = [
   addRecoveryRoutes,
   addSessionRoutes,
   addHistoryRoutes,
+  addLossRoutes,
   addBanRoutes,
   addRoutingRoutes,
   addTraceRoutes,

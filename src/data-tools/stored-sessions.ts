@@ -3,6 +3,7 @@ import { incarnationAt } from '../../coordination/records/incarnation-record.ts'
 import type { ClientId, FencingToken } from '../../core/ids.ts'
 import type { Store, StoreOperation } from '../../core/ports/storage/store.ts'
 import { pagesOf } from '../storage/pages.ts'
+import { LOSSES_PREFIX } from '../storage/store-loss-journal.ts'
 import { WEBHOOKS_PREFIX } from '../storage/store-webhook-journal.ts'
 import { PAYLOADS_PREFIX } from '../storage/payloads/payload-rows.ts'
 import { parseKey, SESSIONS_PREFIX } from '../storage/session-keys.ts'
@@ -63,7 +64,9 @@ export async function detachFromRevisions(store: Store): Promise<void> {
   await rewriteRows(store, SESSIONS_PREFIX, detached)
   await rewriteRows(store, CLEAN_WILLS_PREFIX, key => ({ type: 'del', key }))
   await rewriteRows(store, 'seen', key =>
-    key.startsWith(PAYLOADS_PREFIX) || key.startsWith(WEBHOOKS_PREFIX) ? undefined : { type: 'del', key },
+    [PAYLOADS_PREFIX, WEBHOOKS_PREFIX, LOSSES_PREFIX].some(prefix => key.startsWith(prefix))
+      ? undefined
+      : { type: 'del', key },
   )
 }
 

@@ -42,6 +42,7 @@ export const WARNING_KINDS = {
   certificate: warning('GrapevineCertificateRenewalDue', 'a-tls-certificate-expires'),
   'etcd-certificate': warning('GrapevineEtcdCertificateExpires', 'an-etcd-certificate-expires'),
   'sessions-ended-early': warning('GrapevineSessionsEndedEarly', 'offline-sessions-end-early'),
+  'messages-lost': warning('GrapevineMessagesLost', 'messages-were-lost'),
   'queue-unconsumed': warning('GrapevineQueueIdle', 'a-durable-queue-is-backing-up'),
   'dead-letters': warning('GrapevineDeadLetters', 'messages-were-dead-lettered'),
   'connector-failing': warning('GrapevineConnectorFailing', 'a-connector-is-backing-up'),

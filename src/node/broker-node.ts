@@ -21,7 +21,7 @@ import type { Metric, ReadinessCheck } from '../../core/ports/operator/node-stat
 import type { ClusterStatus, NodeStatusSource } from '../schemas/admin/node-status.ts'
 import type { HealthReport } from '../schemas/admin/health.ts'
 import { reportOf } from '../health/health-report.ts'
-import { brokerFindings, sessionFindings } from './operator/broker-findings.ts'
+import { brokerFindings, lossFindings, sessionFindings } from './operator/broker-findings.ts'
 import { counted } from '../../core/plural.ts'
 import type { MqttBroker } from '../mqtt/mqtt-broker.ts'
 import type { Session } from '../mqtt/session/session.ts'
@@ -279,6 +279,7 @@ export class BrokerNode implements NodeStatusSource {
     const findings = [
       ...brokerFindings(this.#ports, this.coordinator),
       ...sessionFindings(this.mqtt.sessions),
+      ...lossFindings(this.features.losses),
       ...this.#meshPeers.findings(),
       ...this.features.backlogs.warnings.findings(),
     ]

@@ -33,6 +33,7 @@ import type { Store } from '../../core/ports/storage/store.ts'
 import type { PromotedReplicas, StoreReplication } from '../../core/ports/replication/store-replication.ts'
 import type { TimelineMemory } from '../../core/ports/storage/timeline-memory.ts'
 import type { SpanExporter } from '../../core/ports/tracing.ts'
+import type { LossJournal } from '../../core/ports/storage/loss-journal.ts'
 import type { WebhookBacklogs } from '../../core/ports/webhooks.ts'
 import type { SubscriptionMode } from '../../core/ports/subscription-mode.ts'
 import type { MqttOptions } from '../mqtt/mqtt-options.ts'
@@ -61,6 +62,7 @@ export interface BrokerPorts extends BasePorts {
   readonly retainedJournal: RetainedJournal
   readonly outboxJournal: OutboxJournal
   readonly seenJournal: SeenJournal
+  readonly lossJournal: LossJournal
   readonly cleanWillJournal: CleanWillJournal
   readonly timelineMemory: TimelineMemory
   readonly access: AccessPolicy

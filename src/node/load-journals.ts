@@ -10,7 +10,7 @@ import type { CoreParts } from './assembly/mqtt-parts.ts'
  * joins. For `whenPromoted`, see `MqttBroker.restore`.
  */
 export async function loadJournals(
-  { coordinator, interest, localRouter, forwarder, mqtt, timeline, directory }: CoreParts & Features,
+  { coordinator, interest, localRouter, forwarder, mqtt, timeline, directory, losses }: CoreParts & Features,
   ports: BrokerPorts,
   { nodeId, promotedReplica }: BrokerOptions,
   whenPromoted: (() => Promise<void>) | undefined,
@@ -41,6 +41,7 @@ export async function loadJournals(
     await forwarder.peers.restore(directory?.deletions.isObsolete)
     directory?.restored(storedAtMs)
     await interest.offline.restore()
+    await losses.ledger.restore()
     if (ports.webhooks !== undefined) await ports.webhooks.restore()
     for (const id of delivered) localRouter.noteDelivered(id)
   } catch (error) {

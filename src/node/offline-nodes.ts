@@ -42,7 +42,9 @@ export class OfflineNodes {
     const { coordinator, peers, keptInterest, offlineInterest } = this.#context
     for (const { nodeId, presence } of peers.byId.values()) {
       if (presence === 'member' || !coordinator.knownNodes.isRetired(nodeId)) continue
-      peers.forget(nodeId)
+      // A former member's record does not say how it left.
+      const retirement = coordinator.knownNodes.retirementOf(nodeId)
+      peers.forget(nodeId, retirement === undefined || retirement.isForgotten === true)
       if (coordinator.knownNodes.hasLeftPermanently(nodeId) && peers.remove(nodeId))
         this.#context.onLeft(nodeId)
     }

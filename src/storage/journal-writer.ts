@@ -32,6 +32,8 @@ export class JournalWriter {
   /** Operations collected by the current `atomically` call, if any. */
   #gathering: StoreOperation[] | undefined
   #gatheredBytes = 0
+  /** The rows of `putAtBatchEnd` in the current `atomically` call, by key. */
+  readonly #lastPuts = new Map<string, () => Uint8Array>()
   #hasFailed = false
   /** Batches since a store failure. They count as appended, because callers compare `appended` to find out if they must await a commit. */
   #discardedCount = 0
@@ -45,7 +47,8 @@ export class JournalWriter {
   /** Sequence number of the last change, including those that `atomically` has collected so far. */
   get appended(): number {
     const appended = this.#store.appended + this.#discardedCount
-    return this.#gathering === undefined || this.#gathering.length === 0 ? appended : appended + 1
+    const isGathered = this.#gathering !== undefined && this.#gathering.length + this.#lastPuts.size > 0
+    return isGathered ? appended + 1 : appended
   }
 
   get committed(): number {
@@ -69,6 +72,12 @@ export class JournalWriter {
     return this.#append({ type: 'put', key, value, tag })
   }
 
+  /** Like `put`, for a row that may change many times within `atomically`. It is then encoded and written once, at the end. */
+  putAtBatchEnd(key: string, encode: () => Uint8Array): void {
+    if (this.#gathering === undefined) this.put(key, encode())
+    else this.#lastPuts.set(key, encode)
+  }
+
   /** Like `put`, for a key that is known not to exist. */
   putNew(key: string, value: Uint8Array): number {
     return this.#append({ type: 'put', key, value, isNew: true })
@@ -86,6 +95,7 @@ export class JournalWriter {
   putLazily(key: string, encode: () => Uint8Array, isNew: boolean, endsBatch = false): number {
     const makeOperation = (): StoreOperation => ({ type: 'put', key, value: encode(), isNew })
     if (this.#gathering !== undefined && !endsBatch) return this.#append(makeOperation())
+    if (this.#lastPuts.size > 0) this.#gatherLastPuts()
     const collected = this.#gathering?.splice(0)
     const makeBatch = (): StoreOperation[] => collected?.concat(makeOperation()) ?? [makeOperation()]
     if (this.#hasFailed || this.#store.appendLazily === undefined) return this.#take(makeBatch())
@@ -99,6 +109,12 @@ export class JournalWriter {
 
   delete(key: string, tag?: number): number {
     return this.#append({ type: 'del', key, tag })
+  }
+
+  /** Like `delete`, for a row of `putAtBatchEnd`. */
+  cancelAndDelete(key: string): void {
+    this.#lastPuts.delete(key)
+    this.delete(key)
   }
 
   /** See `Store.deleteLazily`. */
@@ -132,11 +148,17 @@ export class JournalWriter {
     this.#gathering = operations
     try {
       change()
+      if (this.#lastPuts.size > 0) this.#gatherLastPuts()
     } finally {
       this.#gathering = undefined
       this.#gatheredBytes = 0
     }
     if (operations.length > 0) this.#take(operations)
+  }
+
+  #gatherLastPuts(): void {
+    for (const [key, encode] of this.#lastPuts) this.put(key, encode())
+    this.#lastPuts.clear()
   }
 
   #append(operation: StoreOperation): number {

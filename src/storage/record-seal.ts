@@ -43,6 +43,7 @@ const kinds = {
   'queued reference': 51,
   'webhook events': 70,
   'webhook state': 71,
+  'loss record': 80,
 } as const
 type Kind = keyof typeof kinds
 

@@ -5,6 +5,7 @@ import { JournalWriter, type RowRecovery } from './journal-writer.ts'
 import { RetainedCheckpoint, type CheckpointDisk } from './retained-checkpoint.ts'
 import { storeCleanWillJournal } from './store-clean-will-journal.ts'
 import { storeEpochMemory } from './store-epoch-memory.ts'
+import { storeLossJournal } from './store-loss-journal.ts'
 import { StoreOutboxJournal } from './store-outbox-journal.ts'
 import { StoreRetainedJournal } from './store-retained-journal.ts'
 import { StoreSeenJournal } from './store-seen-journal.ts'
@@ -40,6 +41,7 @@ export function storeJournals(
     outboxJournal: new StoreOutboxJournal(writer),
     seenJournal: new StoreSeenJournal(writer),
     webhookJournal: new StoreWebhookJournal(writer),
+    lossJournal: storeLossJournal(writer),
     cleanWillJournal: storeCleanWillJournal(writer),
     timelineMemory: storeTimelineMemory(writer),
     epochMemory: storeEpochMemory(store, logger),

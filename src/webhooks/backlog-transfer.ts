@@ -5,14 +5,13 @@
  * the response, which is one byte: the index of an `Offer`. Unless that is `none`, the member has committed the events.
  */
 import type { NodeId } from '../../core/ids.ts'
-import type { MemberRequests } from '../../core/ports/member-requests.ts'
+import { splitRequests, type MemberRequests } from '../../core/ports/member-requests.ts'
 import { decodeEvents, encodeEvents, type Batch } from './stored-events.ts'
 
 /** What a member can do for a webhook's events. It can only store them if it does not have the webhook. */
 export type Offer = (typeof OFFERS)[number]
 
 const OFFERS = ['none', 'store', 'deliver'] as const
-/** All other requests are JSON objects. */
 const REQUEST_BYTE = 1
 const NO_EVENTS: Batch = { id: '', events: [] }
 
@@ -20,20 +19,12 @@ export class BacklogTransfer {
   /** Carries all other requests between members. */
   readonly otherRequests: MemberRequests
   readonly #requests: MemberRequests
-  #serveOther: ((request: Uint8Array) => Promise<Uint8Array>) | undefined
 
   constructor(requests: MemberRequests, take: (webhook: string, batch: Batch) => Promise<Offer>) {
     this.#requests = requests
-    this.otherRequests = {
-      ask: (nodeId, request) => requests.ask(nodeId, request),
-      serve: handler => (this.#serveOther = handler),
-    }
-    requests.serve(async request => {
-      if (request[0] === REQUEST_BYTE)
-        return Uint8Array.of(OFFERS.indexOf(await take(...decodeRequest(request))))
-      if (this.#serveOther === undefined) throw new Error('this node is not serving requests yet')
-      return this.#serveOther(request)
-    })
+    this.otherRequests = splitRequests(requests, REQUEST_BYTE, async request =>
+      Uint8Array.of(OFFERS.indexOf(await take(...decodeRequest(request)))),
+    )
   }
 
   /** Returns a member that can deliver the webhook's events, or else, with `mayOnlyStore`, one that can store them. */

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import type { ClientHistoryView, RefusalsView } from '../../src/schemas/admin/history.ts'
 import { runCli } from '../cli/run-cli.ts'
+import { until } from '../support/polling.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
 describe('client history', function () {
@@ -64,6 +65,29 @@ describe('client history', function () {
     assert.partialDeepStrictEqual(refusals, [
       { clientId: 'bad "one"', username: 'eve', nodeId: 'node-0', count: 1 },
     ])
+  })
+
+  it('shows the commands that a client never got, as do `sessions` and `losses`', async () => {
+    const kept = { clean: false, properties: { sessionExpiryInterval: 600 } }
+    const ask = async (...words: string[]) =>
+      (await runCli([...words, '--admin', mesh.node(0).adminUrl])).stdout
+    const charger = await mesh.connect(1, 'charger', kept)
+    await charger.subscribeAsync('cmd/#', { qos: 1 })
+    await charger.endAsync()
+    const backend = await mesh.connect(0, 'backend')
+    await backend.publishAsync('cmd/unlock', 'now', { qos: 1, properties: { messageExpiryInterval: 500 } })
+    assert.match(await ask('sessions', 'charger'), /EXPIRES\ncmd\/unlock +1 +3 +now +in 8m/)
+    assert.match(await ask('losses'), /^no discarded messages/)
+    await mesh.connect(0, 'charger', { ...kept, clean: true })
+    await until(async () => (await historyOf('charger')).includes(' discarded'))
+    const loss = 'discarded 1 message, because the client started a new session'
+    assert.ok((await ask('history', 'charger')).includes(`${loss}; latest topics: cmd/unlock`))
+    assert.ok((await ask('sessions', 'charger')).includes(`${loss} (cmd/unlock)`))
+    assert.match(
+      await ask('losses', '--client', 'charger'),
+      /client charger +1 +session-replaced +cmd\/unlock/,
+    )
+    assert.match(await ask('losses', '--queue', 'charger'), /^no discarded messages/)
   })
 
   it('records denied publishes', async () => {

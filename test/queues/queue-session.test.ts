@@ -166,9 +166,10 @@ describe('QueueSession', () => {
   })
 
   it('counts the messages that it drops to make room for a migration tail', () => {
-    const { clock, journal, room, diskShare, broker } = new MqttHarness()
+    const { clock, journal, room, diskShare, broker, localRouter } = new MqttHarness()
     const slow = { mayExceed: () => false, dropped: () => undefined }
     const services = {
+      discards: localRouter.discards,
       clock,
       journal,
       room,

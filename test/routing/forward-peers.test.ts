@@ -64,7 +64,7 @@ describe('ForwardPeers', () => {
     a.know()
     a.forwarder.forward('b', publication('2', 1), acceptance)
     assert.equal(acceptance.outstanding, 0)
-    assert.equal(a.forwarder.stats.abandoned, 1)
+    assert.equal(a.forwarder.stats.abandoned, 0, 'no session needed the message')
     assert.deepEqual(a.forwarder.peers.offlineNodes, [])
     await clock.advance(10)
     assert.equal(a.kept, 0)
@@ -86,7 +86,7 @@ describe('ForwardPeers', () => {
     a.know()
     assert.deepEqual(returned, ['1', '2'])
     assert.equal(acceptance.outstanding, 0)
-    assert.equal(a.forwarder.stats.abandoned, 1)
+    assert.equal(a.forwarder.stats.abandoned, 0, 'no session needed the third message')
   })
 
   it('counts messages addressed to a durable queue on an offline node as pending forwards of their publisher, but not shared-subscription messages', async () => {

@@ -511,7 +511,7 @@ describe('the outbox of a peer', () => {
     const acceptance = new CountedAcceptance()
     publish(a, ['1'], acceptance)
     a.know()
-    assert.deepEqual([acceptance.outstanding, a.forwarder.stats.abandoned], [0, 1])
+    assert.deepEqual([acceptance.outstanding, a.forwarder.areQueuesEmpty], [0, true])
     assert.deepEqual(a.forwarder.acceptLatency.read(), before)
   })
 

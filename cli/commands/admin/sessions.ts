@@ -5,6 +5,7 @@ import {
   type SessionDetailsView,
   type SessionPageView,
 } from '../../../src/schemas/admin/sessions.ts'
+import { lossOps, type LossView } from '../../../src/schemas/admin/losses.ts'
 import { subscriptionOps, type SubscribedView } from '../../../src/schemas/admin/subscriptions.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { errorMessage, GrapevineError } from '../../../core/errors.ts'
@@ -71,8 +72,8 @@ export const sessionsCommand = defineCommand({
       return printResult(argv, await remove(client, id, argv), view => renderRemoval(view, argv.unsubscribe))
     if (argv['dry-run']) throw new UsageError('--dry-run needs --delete or --unsubscribe')
     if (id !== undefined) {
-      const { details, remark } = await lookUp(client, id)
-      return printResult(argv, details, (view, nowMs) => renderSession(view, remark, nowMs))
+      const [{ details, remark }, losses] = await Promise.all([lookUp(client, id), lossesOf(client, id)])
+      return printResult(argv, { ...details, losses }, (view, nowMs) => renderSession(view, remark, nowMs))
     }
     if (argv.connected && argv.disconnected) {
       throw new UsageError(
@@ -150,6 +151,14 @@ function remove(
     : client.call(sessionOps.unsubscribe, { clientId, dryRun, filter })
 }
 
+/** A node of 0.7.0 has no loss records, and the session's details are of use without them. */
+function lossesOf(client: AdminClient, clientId: string): Promise<LossView[] | undefined> {
+  return client.call(lossOps.list, { clientId }).then(
+    ({ losses }) => losses,
+    () => undefined,
+  )
+}
+
 /**
  * Fetches a session's details, from its owner if necessary. `remark` explains missing details. Throws SESSION_UNKNOWN.
  */
@@ -163,7 +172,7 @@ async function lookUp(
   if (owner === null) {
     throw new GrapevineError(
       'SESSION_UNKNOWN',
-      `there is no session ${printableName(clientId)}: the coordination store has no owner for it; check the client id`,
+      `there is no session ${printableName(clientId)}: the coordination store has no owner for it; check the client id, or see whether it has ended: grapevine history`,
     )
   }
   if (owner.adminUrl === null || !owner.live) {

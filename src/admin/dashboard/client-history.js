@@ -13,6 +13,7 @@ const WORDS = {
   limited: 'rate-limited',
   'publish-denied': 'publish denied',
   'session-ended': 'session ended',
+  discarded: 'messages discarded',
 }
 
 /** Renders a client's recent history on all nodes. @param {string} clientId */
@@ -44,5 +45,5 @@ export async function clientHistory(clientId) {
 /** @param {ClientHistoryView['events'][number]['event']} event */
 function gradeOf(event) {
   if (event === 'connected') return 'good'
-  return ['refused', 'dropping', 'publish-denied'].includes(event) ? 'bad' : 'warn'
+  return ['refused', 'dropping', 'discarded', 'publish-denied'].includes(event) ? 'bad' : 'warn'
 }

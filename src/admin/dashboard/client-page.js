@@ -203,12 +203,18 @@ function subscriptionRow({ filter, qos, noLocal, retainAsPublished, identifier }
   return [untrusted(filter), qos, options.filter(Boolean).join(', ')]
 }
 
-const MESSAGE_COLUMNS = ['topic', '#QoS', '#size', 'payload']
+const MESSAGE_COLUMNS = ['topic', '#QoS', '#size', 'payload', 'expiry']
 
 /** @param {SessionContentsView['queued'][number]} message */
 function messageRow(message) {
-  const { topic, qos, bytes } = message
+  const { topic, qos, bytes, expiresAtMs } = message
   return topic === null
-    ? ['awaiting PUBCOMP', qos, '', '']
-    : [untrusted(topic), qos, size(bytes), payloadCell(message)]
+    ? ['awaiting PUBCOMP', qos, '', '', '']
+    : [
+        untrusted(topic),
+        qos,
+        size(bytes),
+        payloadCell(message),
+        expiresAtMs === undefined ? '' : moment(expiresAtMs),
+      ]
 }

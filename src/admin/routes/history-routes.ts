@@ -1,5 +1,7 @@
 import { limits } from '../../../core/limits.ts'
 import { printable } from '../../../core/logging/printable.ts'
+import { describeLoss } from '../../../core/losses/loss-text.ts'
+import { dateTime } from '../../../core/time-text.ts'
 import type { ClientHistoryEvent } from '../../../core/ports/operator/client-history.ts'
 import {
   historyOps,
@@ -7,7 +9,9 @@ import {
   mergeRefusals,
   type ClientHistoryView,
 } from '../../schemas/admin/history.ts'
+import type { LossView } from '../../schemas/admin/losses.ts'
 import type { AdminApi, NodePorts } from '../admin-api.ts'
+import { askLosses } from './loss-routes.ts'
 import { withoutPayloadExcerpts } from './payload-excerpts.ts'
 
 export function addHistoryRoutes(api: AdminApi, { history }: NodePorts): void {
@@ -23,8 +27,13 @@ export function addHistoryRoutes(api: AdminApi, { history }: NodePorts): void {
       return { clientId, events, unresponsive: [] }
     },
     async show({ clientId }, { ask }) {
-      const { views, unresponsive, outdated } = await ask(historyOps.here, { clientId })
-      return { clientId, events: mergeEvents(views), unresponsive: [...unresponsive, ...outdated] }
+      const [{ views, unresponsive, outdated }, recorded] = await Promise.all([
+        ask(historyOps.here, { clientId }),
+        askLosses(ask, { clientId }),
+      ])
+      const events = mergeEvents([...views, { events: recorded.losses.map(lossEventOf) }])
+      const missing = new Set([...unresponsive, ...outdated, ...recorded.unresponsive])
+      return { clientId, events, unresponsive: [...missing] }
     },
     refusalsHere() {
       const { nodeId } = api
@@ -45,6 +54,17 @@ export function addHistoryRoutes(api: AdminApi, { history }: NodePorts): void {
 }
 
 const NO_CONNECTION = { remote: null, username: null, cause: null }
+
+function lossEventOf(loss: LossView): ClientHistoryView['events'][number] {
+  const { firstAtMs, lastAtMs, topics } = loss
+  const parts = [describeLoss(loss)]
+  if (lastAtMs - firstAtMs >= 1000) parts.push(`the first at ${dateTime(firstAtMs)} UTC`)
+  if (topics.length > 0)
+    parts.push(
+      `latest topics: ${topics.map(topic => printable(topic, limits.lossTextLengthMax + 1)).join(', ')}`,
+    )
+  return { ...NO_CONNECTION, atMs: lastAtMs, nodeId: '', event: 'discarded', detail: parts.join('; ') }
+}
 
 function viewOf(
   event: ClientHistoryEvent['event'],

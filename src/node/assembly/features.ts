@@ -3,12 +3,14 @@ import type { Feature } from '../../../core/ports/feature.ts'
 import { BrokerConnectors, NO_CONNECTORS } from '../../connectors/broker-connectors.ts'
 import type { DelayPorts } from '../../connectors/delay/delay-scheduler.ts'
 import { BrokerDirectory } from '../../directory/broker-directory.ts'
+import { BrokerLosses } from '../../losses/broker-losses.ts'
 import { sources } from '../../mqtt/publish-origin.ts'
 import { ConfiguredQueues } from '../../queues/configured-queues.ts'
 import { RouteConfirmation } from '../../queues/route-confirmation.ts'
 import { BrokerRules } from '../../rules/broker-rules.ts'
 import { BrokerBacklogs } from '../backlogs/broker-backlogs.ts'
 import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
+import { handoverPeers } from '../drain/handover-peers.ts'
 import type { CoreParts } from './mqtt-parts.ts'
 
 export type Features = Readonly<ReturnType<typeof assembleFeatures>>
@@ -55,14 +57,25 @@ export function assembleFeatures(ports: BrokerPorts, options: BrokerOptions, par
     links.declarationsChanged()
   })
 
+  const { sessions } = mqtt
+  const losses = new BrokerLosses({
+    ...context,
+    discards: parts.localRouter.discards,
+    peers: () => handoverPeers(coordinator.members, options, 'lossHandover'),
+    isEmptied: () => sessions.isEmpty && !sessions.drainKeepsSessions,
+    whenCommitted: () => new Promise(resolve => sessions.commits.whenCommitted(resolve)),
+  })
+
   return {
+    losses,
     backlogs: new BrokerBacklogs(parts),
     bans,
     queues,
     configuredQueues,
     connectors,
     rules: compileRules && new BrokerRules({ ...context, compileRules, ingress: mqtt.ingress }, options),
-    directory: users && new BrokerDirectory(users, context, parts),
+    directory:
+      users && new BrokerDirectory(users, { ...context, requests: losses.handover.otherRequests }, parts),
   } satisfies Record<string, Feature | undefined>
 }
 

@@ -37,6 +37,7 @@ export function assembleOperator(
         forwarder,
         interest,
         isServing,
+        timeline,
         clients,
         data: new AwaitedData({
           ...options,
@@ -44,6 +45,7 @@ export function assembleOperator(
           peers: forwarder.peers,
           retained: parts.retainedReplication,
           webhooks: ports.webhooks,
+          losses: parts.losses.handover,
         }),
         drainTarget: (...offer) => parts.queues.drainTarget(...offer),
       },

@@ -5,6 +5,7 @@ import { onOtherMachines } from '../../../core/ports/membership.ts'
 import type { WebhookBacklogs } from '../../../core/ports/webhooks.ts'
 import type { ForwardPeers } from '../../../routing/forward/forward-peers.ts'
 import type { RetainedReplication } from '../../../routing/retained/retained-replication.ts'
+import type { LossHandover } from '../../losses/loss-handover.ts'
 
 interface AwaitedDataContext {
   readonly nodeId: NodeId
@@ -14,6 +15,7 @@ interface AwaitedDataContext {
   readonly peers: Pick<ForwardPeers, 'offlineNodes' | 'byId'>
   readonly retained: Pick<RetainedReplication, 'placement' | 'sync'>
   readonly webhooks?: Pick<WebhookBacklogs, 'awaited'> | undefined
+  readonly losses: Pick<LossHandover, 'isPending' | 'setDraining'>
 }
 
 export class AwaitedData {
@@ -24,7 +26,8 @@ export class AwaitedData {
   }
 
   setDraining(isDraining: boolean): void {
-    const { promotedReplica, retained } = this.#context
+    const { promotedReplica, retained, losses } = this.#context
+    losses.setDraining(isDraining)
     if (promotedReplica === undefined) retained.placement.lastCopies.setDraining(isDraining)
   }
 
@@ -63,6 +66,7 @@ export class AwaitedData {
     const [webhook] = this.#context.webhooks?.awaited ?? []
     if (webhook !== undefined)
       return `the receiver of the webhook ${webhook}, or a member, to take its events`
+    if (this.#context.losses.isPending) return 'members to take the loss records of this node'
     if (placement.lastCopies.mayExist || (isRemoval && placement.hasPayloadsToMove))
       return 'members to store the large retained payloads of this node'
     if (isRemoval && sync.isAheadOf(this.#stayingMembers()))

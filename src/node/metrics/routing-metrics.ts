@@ -60,8 +60,7 @@ export function routingMetrics(broker: CoreParts): Metric[] {
 }
 
 /**
- * Counters of dropped messages, labelled by cause. `session_full` and `expired` include durable queues and connectors, but `expired`
- * omits the messages that a `QueueDispatcher` had already taken, such as those awaiting a retry.
+ * Counters of dropped messages, labelled by cause. `session_full` and `expired` include durable queues and connectors.
  */
 function dropMetrics({ mqtt, forwarder, sharedGroups, retainedReplication }: CoreParts): Metric[] {
   const { stats } = mqtt
@@ -74,7 +73,8 @@ function dropMetrics({ mqtt, forwarder, sharedGroups, retainedReplication }: Cor
         'outbox_expired: in the outbox for a lagging or offline node. node_forgotten: spooled for a node that was forgotten. ' +
         'group_empty: the shared subscription had no member left. payload_missing: no reachable node had the payload of a large ' +
         'retained message; counted once for all waiting subscribers. overtaken: a message for delivery at QoS 0 arrived from another ' +
-        'node after a newer one.',
+        'node after a newer one. backlog_ended: queued when the session ended, or the queue was deleted or purged. denied: access ' +
+        'was denied after the message had been accepted. damaged: lost to disk damage.',
       read,
       { cause },
     )
@@ -83,6 +83,9 @@ function dropMetrics({ mqtt, forwarder, sharedGroups, retainedReplication }: Cor
     dropped('session_full', () => stats.droppedQueueFull),
     dropped('too_large', () => stats.droppedTooLarge),
     dropped('expired', () => stats.droppedExpired),
+    dropped('backlog_ended', () => stats.droppedWithBacklog),
+    dropped('denied', () => stats.droppedDenied),
+    dropped('damaged', () => stats.droppedDamaged),
     dropped('no_link', () => forwarder.stats.dropped),
     dropped('expired_between_nodes', () => forwarder.receiver.stats.expired),
     dropped('overtaken', () => forwarder.receiver.stats.overtaken + stats.droppedOutdated),

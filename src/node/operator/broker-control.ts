@@ -60,6 +60,7 @@ import { describeWill } from './session-will.ts'
 import { Listings } from './listings.ts'
 import { matchingSessions } from './session-listings.ts'
 import { sessionSorter } from './session-sorter.ts'
+import type { Timeline } from '../../../core/timeline.ts'
 import type { Page } from '../../../core/ports/operator/page.ts'
 
 /** Timeout for the other members to confirm that they no longer route to a drained node; the drain then retries. */
@@ -70,6 +71,7 @@ interface ControlContext extends BrokerPorts, Pick<DrainPorts, 'drainTarget' | '
   readonly cluster: string
   readonly workerCount: number
   readonly coordinator: Coordinator
+  readonly timeline: Timeline
   readonly clients: ClientDirectory
   readonly forwarder: PeerForwarder
   readonly interest: InterestExchange
@@ -285,7 +287,7 @@ export class BrokerControl implements NodeControl {
 
   async session(clientId: ClientId): Promise<SessionDetails> {
     const owner = await this.#owner(clientId)
-    const { clients, journal, clock } = this.#context
+    const { clients, journal, clock, timeline } = this.#context
     const local = clients.describe(clientId)
     const session = clients.find(clientId)
     const connection = clients.describeConnection(clientId, clock)
@@ -296,7 +298,7 @@ export class BrokerControl implements NodeControl {
       local,
       connection,
       will,
-      contents: session && (await readSessionContents(session, journal)),
+      contents: session && (await readSessionContents(session, journal, timeline)),
     }
   }
 

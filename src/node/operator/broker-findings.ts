@@ -3,6 +3,7 @@ import { describeRefused } from '../../../coordination/members/unsupported-membe
 import { FENCE_NEEDED } from '../../../coordination/peer-leases/unfenced-incarnations.ts'
 import { memberLimitWarning } from '../../../core/member-limit.ts'
 import type { Finding } from '../../health/health-report.ts'
+import type { BrokerLosses } from '../../losses/broker-losses.ts'
 import type { SessionRegistry } from '../../mqtt/session/session-registry.ts'
 import type { BrokerPorts } from '../broker-ports.ts'
 
@@ -12,6 +13,10 @@ const SATURATED = 'overloaded, so the event loop is repeatedly delayed by more t
 
 export function sessionFindings({ abandoned: { warning } }: SessionRegistry): Finding[] {
   return warning === undefined ? [] : [{ kind: 'sessions-ended-early', detail: warning }]
+}
+
+export function lossFindings({ warning }: BrokerLosses): Finding[] {
+  return warning === undefined ? [] : [{ kind: 'messages-lost', detail: warning }]
 }
 
 /** Returns the problems of a broker that no readiness check reports. */

@@ -3,6 +3,7 @@ import type { SessionContents, SessionMessage } from '../../schemas/admin/node-c
 import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
 import type { Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
+import type { Timeline } from '../../../core/timeline.ts'
 import type { Session } from '../../mqtt/session/session.ts'
 
 /** No further messages are read from disk once their payloads have reached this size. */
@@ -12,7 +13,14 @@ const READ_BYTES_MAX = 8 * 1024 * 1024
 export async function readSessionContents(
   session: Session,
   journal: Pick<SessionJournal, 'readQueue'>,
+  timeline: Pick<Timeline, 'wallAt'>,
 ): Promise<SessionContents> {
+  const messageOf = (qos: QoS, publication: Publication | undefined, packetId?: number): SessionMessage => ({
+    qos,
+    packetId,
+    content: publication && { topic: publication.topic, payload: publication.payload },
+    expiresAtMs: publication?.expiresAtMs && Math.round(timeline.wallAt(publication.expiresAtMs)),
+  })
   const subscriptions = first(session.subscriptions, limits.shownSubscriptionsMax).map(
     ([filter, options]) => {
       const { qos, noLocal, retainAsPublished, subscriptionIdentifiers } = options
@@ -54,8 +62,4 @@ function first<T>(items: Iterable<T>, max: number): T[] {
   const found: T[] = []
   for (const item of items) if (found.push(item) === max) break
   return found
-}
-
-function messageOf(qos: QoS, publication: Publication | undefined, packetId?: number): SessionMessage {
-  return { qos, packetId, content: publication && { topic: publication.topic, payload: publication.payload } }
 }

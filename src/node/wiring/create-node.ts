@@ -249,6 +249,7 @@ async function openAdmin(
     topics: broker.parts.topics,
     messages: broker.messages,
     history: broker.parts.history,
+    lossRecords: broker.features.losses.ledger,
     others: directory.requests.admin,
     members: () => broker.coordinator.members,
     logger,

@@ -6,7 +6,9 @@ import { sessionPathSchema } from './sessions.ts'
 
 const eventSchema = z.object({
   atMs: z.number().describe('Unix time in milliseconds, by the clock of that node.'),
-  nodeId: z.string().describe('The node where the event occurred.'),
+  nodeId: z
+    .string()
+    .describe('The node where the event occurred; empty for a loss record, which can span nodes.'),
   event: z
     .enum([
       'connected',
@@ -18,9 +20,10 @@ const eventSchema = z.object({
       'limited',
       'publish-denied',
       'session-ended',
+      'discarded',
     ])
     .describe(
-      'taken-over: replaced by a new connection with the same client id. dropping, dropped: start and end of a period in which messages for the client were dropped. limited: the client hit a rate limit. publish-denied: one or more consecutive messages to topics that the client may not publish to.',
+      'taken-over: replaced by a new connection with the same client id. dropping, dropped: start and end of a period in which messages for the client were dropped. limited: the client hit a rate limit. publish-denied: one or more consecutive messages to topics that the client may not publish to. discarded: a loss record, at the time of its last loss.',
     ),
   remote: z.string().nullable().describe('Address and port of the client.'),
   username: z.string().nullable(),
@@ -88,6 +91,8 @@ export function mergeRefusals(views: readonly RefusalsView[]): RefusalsView['ref
   return all.sort((a, b) => a.atMs - b.atMs).slice(-limits.listedRefusalsMax)
 }
 
-export function mergeEvents(views: readonly ClientHistoryView[]): ClientHistoryView['events'] {
+export function mergeEvents(
+  views: readonly Pick<ClientHistoryView, 'events'>[],
+): ClientHistoryView['events'] {
   return views.flatMap(({ events }) => events).sort((a, b) => a.atMs - b.atMs)
 }

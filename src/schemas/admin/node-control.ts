@@ -51,6 +51,8 @@ export interface SessionMessage {
   readonly qos: QoS
   /** Undefined unless the message is in flight. */
   readonly packetId: number | undefined
+  /** Wall clock ms; undefined if the message never expires. */
+  readonly expiresAtMs?: number | undefined
   /** Undefined after PUBREC, when only the rest of the QoS 2 exchange remains. */
   readonly content: { readonly topic: string; readonly payload: Uint8Array } | undefined
 }

@@ -94,6 +94,12 @@ const sessionMessageSchema = z.object({
     .describe('Null after PUBREC, when only the rest of the QoS 2 exchange remains.'),
   qos: z.number().describe('The QoS of the delivery.'),
   packetId: z.number().nullable().describe('Null unless the message is in flight.'),
+  expiresAtMs: z
+    .number()
+    .optional()
+    .describe(
+      'Unix time in milliseconds at which the message expires. An expired message is listed until it is removed, but not sent.',
+    ),
   ...payloadShape,
 })
 
