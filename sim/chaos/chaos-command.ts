@@ -241,6 +241,7 @@ function failureOf(
     ...(plan.hasRetained === true ? ['--retained'] : []),
     ...(plan.hasDevices === true ? ['--devices'] : []),
     ...(plan.hasConsumers === true ? ['--consumers'] : []),
+    ...(plan.hasLosses === true ? ['--losses'] : []),
     ...(plan.hasSmallDisks === true ? ['--small-disks'] : []),
     ...(plan.hasDeviceStatus === true ? ['--device-status'] : []),
     ...(plan.hasSharedIndex === true ? ['--shared-index'] : []),

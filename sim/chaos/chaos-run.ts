@@ -37,6 +37,7 @@ import {
 import { planLongPartition } from './long-partition-plan.ts'
 import { planMisconfigurations } from './misconfiguration-plan.ts'
 import { readRetained, watchOwnerships } from './observations.ts'
+import { LossWorkload } from './loss-workload.ts'
 import { ProbeWorkload } from './probe-workload.ts'
 import { QueueWorkload, simulatedQueues } from './queue-workload.ts'
 import { watchQueues } from './queue-watch.ts'
@@ -74,6 +75,8 @@ export interface ChaosOptions {
   readonly hasDeviceStatus?: boolean | undefined
   /** Adds a `ConsumerWorkload`. The seed then selects the strategy of all shared subscriptions. */
   readonly hasConsumers?: boolean | undefined
+  /** Adds a `LossWorkload`. */
+  readonly hasLosses?: boolean | undefined
   /** Limits the size of every disk, and adds a `BacklogWorkload`, whose backlogs reach their share of it. */
   readonly hasSmallDisks?: boolean | undefined
   /** Makes workers share their retained index in every seed instead of half of them, and adds crashes of first workers. */
@@ -172,6 +175,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
   const statusWork =
     options.hasDeviceStatus === true ? new StatusWorkload(world, options.isRoaming) : undefined
   const consumers = options.hasConsumers === true ? new ConsumerWorkload(world) : undefined
+  const lossWork = options.hasLosses === true ? new LossWorkload(world, options.isRoaming) : undefined
   const backlogWork =
     work && options.hasSmallDisks === true ? new BacklogWorkload(world, work, options.isRoaming) : undefined
   const namespaces =
@@ -190,6 +194,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     retainedWork?.contested,
     statusWork,
     consumers,
+    lossWork,
     backlogWork,
     probes,
     ...namespaces,
@@ -219,6 +224,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
       retainedWork?.contested.history,
       statusWork?.history,
       consumers?.history,
+      lossWork?.history,
       backlogWork?.outcome.history,
       probes?.history,
       ...namespaces.map(namespace => namespace.history),
@@ -257,6 +263,7 @@ async function run(world: World, options: ChaosOptions, script: Script | undefin
     contested,
     deviceStatus,
     consumers: consumers?.history,
+    losses: lossWork?.outcome,
     backlogs: backlogWork?.outcome,
     availability: probes && { ...probes.outcome(faults), warnings },
     namespaces,

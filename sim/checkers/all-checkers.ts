@@ -15,6 +15,7 @@ import { fencesItself } from './fences-itself.ts'
 import { flowControlHolds } from './flow-control.ts'
 import { lastConnectWins } from './last-connect-wins.ts'
 import { lastValueIsStored, onlyStoredWritesRepeat } from './last-value.ts'
+import { lossesAreRecorded } from './losses-recorded.ts'
 import { noPhantoms } from './no-phantoms.ts'
 import { oneOwner } from './one-owner.ts'
 import { inOrder } from './order.ts'
@@ -31,6 +32,7 @@ import { workIsDone } from './work-is-done.ts'
 
 const checkers: Readonly<Record<string, Checker>> = {
   'acknowledged-means-kept': acknowledgedMeansKept,
+  'losses-recorded': lossesAreRecorded,
   'no-phantoms': noPhantoms,
   'exactly-once': exactlyOnce,
   duplicates: noNeedlessDuplicates,

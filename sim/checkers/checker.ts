@@ -1,6 +1,8 @@
 import type { BacklogFloors } from '../../core/disk-share.ts'
 import type { QueueOptions } from '../../core/ports/queues.ts'
 import type { History, PublishRecord } from '../clients/history.ts'
+import type { LossView } from '../../src/schemas/admin/losses.ts'
+import type { NotedDiscard } from '../world/discard-log.ts'
 import type { StoredBacklog } from '../world/disk-usage.ts'
 import type { LateTail } from '../world/late-tails.ts'
 import type { IncarnationLeases } from '../world/lease-log.ts'
@@ -126,6 +128,14 @@ export interface BacklogOutcome {
   readonly samples: readonly DiskSample[]
 }
 
+/** The data recorded with `--losses`. */
+export interface LossOutcome {
+  readonly history: History
+  readonly discards: readonly NotedDiscard[]
+  /** The loss records of all nodes at the end of the run. */
+  readonly records: readonly LossView[]
+}
+
 /** The client history and broker-side observations of a finished run. */
 export interface Outcome {
   readonly history: History
@@ -143,6 +153,7 @@ export interface Outcome {
   readonly consumers?: History | undefined
   readonly availability?: AvailabilityOutcome | undefined
   readonly backlogs?: BacklogOutcome | undefined
+  readonly losses?: LossOutcome | undefined
   /** Uncaught exceptions and unhandled rejections. */
   readonly uncaughtErrors: readonly string[]
   /** Everything that had not settled when the run timed out, or the event budget error; empty if the cluster became quiescent. */

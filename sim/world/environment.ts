@@ -26,6 +26,7 @@ import { openingIds } from './crash-disk.ts'
 import { GossipNetwork, type GossipFaultRates } from './gossip-network.ts'
 import type { IncarnationLeases } from './lease-log.ts'
 import { RequestNetwork } from './member-requests.ts'
+import { DiscardLog } from './discard-log.ts'
 import { LateTails } from './late-tails.ts'
 import { MeshNetwork } from './mesh-network.ts'
 import { type LatencyProfile, NetworkConditions } from './network-conditions.ts'
@@ -110,6 +111,7 @@ export abstract class Environment {
   /** Nodes that served clients from a damaged disk. */
   readonly servedDamaged: { readonly nodeId: NodeId; readonly atMs: number }[] = []
   readonly storeReplacedMs: number[] = []
+  readonly discards = new DiscardLog({ now: () => this.clock.now() })
   readonly lateTails = new LateTails({ now: () => this.clock.now() })
   readonly interruptedTails = new LateTails({ now: () => this.clock.now() })
   readonly incompleteTails = new LateTails({ now: () => this.clock.now() })

@@ -173,6 +173,7 @@ export class SimBroker {
           : { promotedReplica, promotedReplicaMachine: workerIds[0] }),
       },
     )
+    this.broker.parts.localRouter.discards.observers.add(world.discards)
     for (const tails of [world.lateTails, world.interruptedTails, world.incompleteTails])
       tails.observe(this.broker.mqtt.sessions.tails)
     this.notePromotion = () => {

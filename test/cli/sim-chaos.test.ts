@@ -89,6 +89,7 @@ describe('the options of a simulated run', () => {
     devices: false,
     'device-status': false,
     consumers: false,
+    losses: false,
     'small-disks': false,
     'shared-index': false,
     'dedicated-index-worker': false,

@@ -43,6 +43,7 @@ const plans: Record<string, Partial<ChaosPlan>> = {
   connectors: { ...operated, hasConnectors: true },
   'long-lived retained messages': retained,
   'replaced consumers': { ...operated, hasConsumers: true },
+  losses: { ...operated, hasLosses: true },
   'device status': { ...operated, hasDeviceStatus: true },
   'device status without replication': {
     ...operated,

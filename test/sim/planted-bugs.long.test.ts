@@ -171,6 +171,14 @@ const backlogCases: readonly (readonly [checker: string, bug: PlantedBug, compla
   ['disk-share', 'a queue still refuses its publishers when it has room', /\(bulk\/\d\) was refused/],
 ]
 
+/** Bugs that need the loss workload. */
+const lossCases: readonly (readonly [bug: PlantedBug, complaint: RegExp])[] = [
+  ['a message that is too large is dropped silently', /never reached small-q\d, and no broker reported that/],
+  ['losses are counted twice', /^the records of .* claim \d+ losses/],
+  ['unacknowledged messages are reported as never sent', /was reported as lost .* got it/],
+  ['loss records do not survive a restart or failover', /missed \d+ acknowledged messages, but its records/],
+]
+
 interface Planted {
   readonly bug: PlantedBug
   readonly options: ChaosOptions
@@ -208,6 +216,12 @@ const planted: readonly Planted[] = [
       keptFaults: [fault],
     },
     checker: 'acknowledged-means-kept',
+  })),
+  ...lossCases.map(([bug, complaint]) => ({
+    bug,
+    options: { seed: 2, nodes: 3, minutes: 1, isRoaming: true, replicationFactor: 2, hasLosses: true },
+    checker: 'losses-recorded',
+    complaint,
   })),
   ...backlogCases.map(([checker, bug, complaint]) => ({
     bug,

@@ -42,6 +42,7 @@ export const runOptions = {
   ),
   'device-status': toggle('add devices with a retained "online" message and a retained "offline" will'),
   consumers: toggle('add shared subscriptions whose consumers hang and are replaced under new client ids'),
+  losses: toggle('add subscribers whose messages and sessions expire, and check the loss records'),
   'small-disks': toggle('add long backlogs, which reach their share of small disks'),
   'shared-index': toggle(
     'share the retained index in every seed, and crash first workers; needs --node-workers',
@@ -116,6 +117,7 @@ export function runOf(argv: InferredOptionTypes<typeof runOptions>): Omit<ChaosO
     hasDevices: argv.devices,
     hasDeviceStatus: argv['device-status'] || argv.misconfigured,
     hasConsumers: argv.consumers,
+    hasLosses: argv.losses,
     hasSmallDisks: argv['small-disks'],
     hasSharedIndex: argv['shared-index'],
     hasDedicatedWorkers: argv['dedicated-index-worker'],

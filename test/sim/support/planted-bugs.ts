@@ -19,6 +19,7 @@ import type { QueueStatus, QueueConsumer } from '../../../core/ports/queues.ts'
 import type { BrokerNode } from '../../../src/node/broker-node.ts'
 import type { World } from '../../../sim/world/world.ts'
 import { plantedBacklogBugs } from './planted-backlog-bugs.ts'
+import { plantedLossBugs } from './planted-loss-bugs.ts'
 
 type Plant = (world: World) => void
 
@@ -435,6 +436,7 @@ export const plantedBugs = {
   }),
   'production code throws': throwOnce,
   ...plantedBacklogBugs,
+  ...plantedLossBugs,
 } satisfies Record<string, Plant>
 
 export type PlantedBug = keyof typeof plantedBugs

@@ -1,0 +1,111 @@
+import { payloadOf, type History, type PublishRecord, type SubscriptionRecord } from '../clients/history.ts'
+import { type Checker, type LossOutcome, type Outcome, seconds, type Violation } from './checker.ts'
+
+const INVARIANT = 30
+
+/**
+ * Invariant 30: an acknowledged message that a subscribed persistent session did not get is in a loss record, and no record claims the loss
+ * of a message that its client got, unless it says that the message was sent.
+ *
+ * Records hold only counts. The discards that the brokers reported say which messages those are, and the records at the end of the run must
+ * add up to them, whatever has crashed or failed over. Exempt: a message that a fault delayed between nodes until its session had ended.
+ */
+export const lossesAreRecorded: Checker = outcome => {
+  const { losses, unsettled } = outcome
+  if (losses === undefined || unsettled.length > 0) return []
+  const byClient = Map.groupBy(losses.history.subscriptions, ({ clientId }) => clientId)
+  return [...byClient.values()].flatMap(subscriptions => checkClient(subscriptions, losses, outcome))
+}
+
+/** The subscriptions are those of one client, which has one topic. */
+function checkClient(
+  subscriptions: readonly SubscriptionRecord[],
+  { history, discards, records }: LossOutcome,
+  outcome: Outcome,
+): Violation[] {
+  const { clientId, filter } = subscriptions[0]!
+  const violations: Violation[] = []
+  const report = (atMs: number, detail: string): void =>
+    void violations.push({ invariant: INVARIANT, atMs, detail })
+  const received = new Set(
+    history.deliveries.filter(each => each.clientId === clientId).map(({ payload }) => payload),
+  )
+  const own = Map.groupBy(
+    discards.filter(({ name }) => name === clientId),
+    ({ payload }) => payload,
+  )
+  const inTransit = new Set(discards.filter(({ kind }) => kind !== 'session').map(({ payload }) => payload))
+  let missedCount = 0
+  let absentCount = 0
+  for (const publish of history.publishes.filter(({ topic }) => topic === filter)) {
+    const payload = payloadOf(publish.publisher, publish.sequence)
+    // To the brokers, each transmission at QoS 1 is a message of its own.
+    const absentCopies = (publish.qos === 1 ? publish.sends.length : 1) - (received.has(payload) ? 1 : 0)
+    absentCount += absentCopies
+    const claim = own.get(payload)?.find(({ wasSent }) => !wasSent)
+    if (claim !== undefined && absentCopies === 0)
+      report(
+        claim.atMs,
+        `${payload} was reported as lost (${claim.reason}) at ${seconds(claim.atMs)}, but ${clientId} got it`,
+      )
+    if (received.has(payload)) continue
+    if (!subscriptions.some(subscription => wasOwed(publish, subscription, history, outcome))) continue
+    if (inTransit.has(payload)) continue
+    if (own.has(payload)) missedCount++
+    else
+      report(
+        publish.acknowledgedMs!,
+        `${payload}, acknowledged ${seconds(publish.acknowledgedMs)}, never reached ${clientId}, and no broker reported that`,
+      )
+  }
+
+  const recorded = records.filter(({ name }) => name === clientId)
+  const recordedCount = total(recorded)
+  const claimedCount = total(recorded.filter(({ wasSent }) => !wasSent))
+  if (recordedCount < missedCount)
+    report(
+      outcome.endMs,
+      `${clientId} missed ${missedCount} acknowledged messages, but its records have ${recordedCount}`,
+    )
+  if (claimedCount > absentCount)
+    report(
+      outcome.endMs,
+      `the records of ${clientId} claim ${claimedCount} losses, but it lacks only ${absentCount} messages`,
+    )
+  return violations
+}
+
+/** True if the message was acknowledged while the subscription certainly existed. */
+function wasOwed(
+  { sends: [first], acknowledgedMs }: PublishRecord,
+  subscription: SubscriptionRecord,
+  history: History,
+  { faultPeriods }: Outcome,
+): boolean {
+  if (first === undefined || acknowledgedMs === undefined || first.atMs <= subscription.subackMs) return false
+  const endMs = earliestEndOf(subscription, history)
+  if (endMs === Infinity) return true
+  return (
+    acknowledgedMs < endMs &&
+    !faultPeriods.some(({ fromMs, toMs }) => fromMs <= acknowledgedMs && toMs >= first.atMs)
+  )
+}
+
+/** Returns the earliest time at which the subscription's session may have expired or been replaced. Its client need not notice that. */
+function earliestEndOf({ clientId, connection }: SubscriptionRecord, { connections }: History): number {
+  let previous = connection
+  for (const next of connections.filter(
+    each => each.clientId === clientId && each.number > connection.number,
+  )) {
+    if (next.cleanStart) return next.connectSentMs
+    if (next.reasonCode !== 0) continue
+    const expiryMs = (previous.disconnectReadMs ?? previous.lastWrittenMs!) + previous.expirySeconds * 1000
+    if (!next.sessionPresent || expiryMs <= next.connackMs!) return Math.min(expiryMs, next.connackMs!)
+    previous = next
+  }
+  return Infinity
+}
+
+function total(records: readonly { readonly count: number }[]): number {
+  return records.reduce((sum, { count }) => sum + count, 0)
+}
