@@ -1,8 +1,10 @@
 /** Compares a planned node with the voters that are running. A starting node applies its own checks, so these only fail earlier. */
+import { versionConflict } from '../../coordination/etcd/etcd-versions.ts'
 import { clusterConflict, GrapevineError } from '../../core/errors.ts'
 import { setupFailed } from '../errors.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import { votersOf } from '../../src/config/etcd-voters.ts'
+import { programVersion } from '../../src/managed-etcd/etcd-program.ts'
 import { MemberDirectory } from '../../src/managed-etcd/member-directory.ts'
 import { isResponding, surveyWithAuthority } from '../../src/managed-etcd/survey.ts'
 import { isListening } from '../../src/managed-etcd/voter-ports.ts'
@@ -25,7 +27,11 @@ export async function assertNoCluster({ config }: NodePlan): Promise<void> {
 }
 
 /** Returns false if no quorum responds, as before the first start. Throws CLUSTER_TOKEN_INVALID, SETUP_FAILED, NODE_ID_TAKEN or CLUSTER_CONFLICT. */
-export async function checkJoin(token: ClusterToken, { config }: NodePlan, clock: Clock): Promise<boolean> {
+export async function checkJoin(
+  token: ClusterToken,
+  { config, isVoter }: NodePlan,
+  clock: Clock,
+): Promise<boolean> {
   const voters = votersOf(config.coordination.etcd)
   const survey = await surveyWithAuthority(token.authorities.etcd, voters, clock)
   if (survey.cluster === undefined) {
@@ -56,5 +62,10 @@ export async function checkJoin(token: ClusterToken, { config }: NodePlan, clock
     throw clusterConflict(
       `the list of voters lacks ${unlisted.name}, which is running at ${unlisted.clientUrl}; pass the current list with --voters, or stop that node if it is being replaced`,
     )
+  if (isVoter) {
+    const versions = survey.healthy.map(({ version }) => version)
+    const conflict = versionConflict(await programVersion(config.coordination.etcd), versions, undefined)
+    if (conflict !== undefined) throw clusterConflict(conflict)
+  }
   return true
 }

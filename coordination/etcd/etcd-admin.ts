@@ -1,7 +1,9 @@
+import { json } from 'node:stream/consumers'
 import type { IMember } from 'etcd3'
 import type { EtcdAccess } from './etcd-access.ts'
 import type { EtcdClient } from './etcd-client.ts'
 import { EtcdEndpoint } from './etcd-endpoints.ts'
+import { getPage } from './etcd-http.ts'
 import { FORMED_KEY } from './one-cluster.ts'
 
 /** An entry of etcd's member list. `name` and `clientUrl` are empty until the member has started once. */
@@ -30,6 +32,16 @@ export interface MemberReport {
   readonly members: readonly EtcdMember[]
 }
 
+/** The versions that a member states on its peer port, where it responds even without a quorum. */
+export interface MemberVersions {
+  readonly clusterId: string
+  /** The version of the member's program. */
+  readonly version: string
+  /** The minor version whose features the cluster uses. etcd raises it once every member runs a later one. Undefined in a new cluster. */
+  readonly clusterVersion: string | undefined
+}
+
+const UNDECIDED_VERSIONS = ['not_decided', '3.0.0']
 const REPORT_TIMEOUT_MS = 2000
 const CHANGE_TIMEOUT_MS = 5000
 const MAINTENANCE_TIMEOUT_MS = 300_000
@@ -68,6 +80,16 @@ export class EtcdAdmin {
       isFormed: kvs.length > 0,
       members: members.map(toMember),
     }
+  }
+
+  async versions(peerUrl: string): Promise<MemberVersions> {
+    await this.#access.refresh?.()
+    const members = await getPage(peerUrl, '/members', this.#access)
+    const clusterId = BigInt(`0x${String(members.resume().headers['x-etcd-cluster-id'])}`).toString()
+    const page = await getPage(peerUrl, '/version', this.#access)
+    const { etcdserver, etcdcluster } = (await json(page)) as Record<'etcdserver' | 'etcdcluster', string>
+    const clusterVersion = UNDECIDED_VERSIONS.includes(etcdcluster) ? undefined : etcdcluster
+    return { clusterId, version: etcdserver, clusterVersion }
   }
 
   async markFormed(url: string): Promise<void> {

@@ -1,10 +1,9 @@
-import type { IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { CoordinationStoreStatus } from '../../core/ports/coordination-store.ts'
 import type { EtcdAccess } from './etcd-access.ts'
+import { getPage } from './etcd-http.ts'
 
-const TIMEOUT_MS = 2000
 const CACHE_MS = 60_000
 
 /** Caches the quota in etcd's metrics, which are too large to fetch with every status request. */
@@ -53,13 +52,7 @@ export async function exportedQuota(
   return quotas.length === 0 ? undefined : Math.min(...quotas)
 }
 
-async function quotaOf(endpoint: string, { tls }: EtcdAccess): Promise<number> {
-  const url = new URL('/metrics', endpoint)
-  const { get } = process.getBuiltinModule(url.protocol === 'https:' ? 'node:https' : 'node:http')
-  const { rootCertificate: ca, certChain: cert, privateKey: key } = tls ?? {}
-  const options = { ca, cert, key, agent: false, signal: AbortSignal.timeout(TIMEOUT_MS) }
-  const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    get(url, options, resolve).on('error', reject)
-  })
+async function quotaOf(endpoint: string, access: EtcdAccess): Promise<number> {
+  const response = await getPage(endpoint, '/metrics', access)
   return Number(/^etcd_server_quota_backend_bytes (\S+)$/m.exec(await text(response))?.[1])
 }

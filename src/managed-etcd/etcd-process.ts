@@ -1,6 +1,7 @@
 import type { ChildProcess } from 'node:child_process'
 import { resolve } from 'node:path'
 import { createInterface } from 'node:readline'
+import { isAtLeast } from '../../coordination/etcd/etcd-versions.ts'
 import { tryParseJson } from '../../core/json-value.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
@@ -21,6 +22,24 @@ export interface Bootstrap {
 const STOP_GRACE_MS = 2000
 /** etcd repeats some warnings many times per second while a peer is down. */
 const REPEAT_INTERVAL_MS = 60_000
+
+/** How etcd 3.4 ends when it applies the Raft entry with which a member of 3.6 or later announces itself. */
+const UNKNOWN_ENTRY_PANIC = 'panic: not implemented'
+
+/** Returns the remedy if etcd exited because its Raft log has an entry from a later version. No command helps, since every voter has it. */
+export function unknownEntryRemedy(reason: string): string | undefined {
+  return reason.includes(UNKNOWN_ENTRY_PANIC)
+    ? 'etcd 3.4 cannot read what a voter with etcd 3.6 or later has written; install etcd 3.5 on every voter, and the cluster resumes with all its data'
+    : undefined
+}
+
+/**
+ * Returns the flag with which etcd accepts a peer from any source address. That address need not be the one in the peer's certificate, as
+ * on a machine with several addresses or behind NAT. The check would protect nothing, because clients' certificates pass it too.
+ */
+export function anyPeerAddress(version: string): Record<string, boolean> {
+  return { [`${isAtLeast(version, 3, 6) ? '' : 'experimental-'}peer-skip-client-san-verification`]: true }
+}
 
 export function etcdCommand(
   { managed, caFile, certFile, keyFile, quotaBytes }: NodeConfig['coordination']['etcd'],

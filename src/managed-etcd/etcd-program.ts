@@ -3,14 +3,15 @@ import { execFile, spawn, type ChildProcess } from 'node:child_process'
 import { promisify } from 'node:util'
 import { isSupportedVersion } from '../../coordination/etcd/etcd-versions.ts'
 import { GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import type { NodeConfig } from '../config/schema.ts'
 import { etcdEnvironment } from '../system/etcd-environment.ts'
 
 const VERSION_TIMEOUT_MS = 30_000
 const HOW_TO_INSTALL =
   'install etcd 3.4 or later on PATH (on Debian or Ubuntu: apt-get install etcd-server; elsewhere see https://etcd.io/docs/latest/install)'
 
-/** Throws ETCD_NOT_FOUND or ETCD_UNSUPPORTED. `alternative` is the caller's remedy besides installing etcd. */
-export async function checkProgram(program: string, alternative: string): Promise<void> {
+/** Returns the program's version. Throws ETCD_NOT_FOUND or ETCD_UNSUPPORTED. `alternative` is the caller's remedy besides installing etcd. */
+export async function checkProgram(program: string, alternative: string): Promise<string> {
   const remedy = `${HOW_TO_INSTALL}, or ${alternative}`
   const options = { env: etcdEnvironment(), timeout: VERSION_TIMEOUT_MS }
   const { stdout } = await promisify(execFile)(program, ['--version'], options).catch((error: unknown) => {
@@ -21,6 +22,12 @@ export async function checkProgram(program: string, alternative: string): Promis
   if (version === undefined) throw new GrapevineError('ETCD_NOT_FOUND', `${program} is not etcd; ${remedy}`)
   if (!isSupportedVersion(version))
     throw new GrapevineError('ETCD_UNSUPPORTED', `${program} is etcd ${version}, which is too old; ${remedy}`)
+  return version
+}
+
+/** Returns the version of a voter's program, which may be replaced while the node runs. Throws like `checkProgram`. */
+export function programVersion({ managed }: NodeConfig['coordination']['etcd']): Promise<string> {
+  return checkProgram(managed.program, 'set coordination.etcd.managed.program')
 }
 
 /**

@@ -4,6 +4,8 @@ import { readEtcdAccess } from '../../coordination/etcd/etcd-access.ts'
 import { EtcdCoordinationStore } from '../../coordination/etcd/etcd-coordination-store.ts'
 import { errorMessage } from '../../core/errors.ts'
 import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
+import { unknownEntryRemedy } from './etcd-process.ts'
+import { programVersion } from './etcd-program.ts'
 import type { MemberContext } from './member-context.ts'
 import { withOfflineEtcd } from './offline-etcd.ts'
 import {
@@ -15,6 +17,7 @@ import {
   type SavedSettings,
 } from './recovered-settings.ts'
 import { isMemberOf, type Survey } from './survey.ts'
+import { joinConflict } from './version-check.ts'
 
 /** This voter's part in `grapevine etcd init --force`. Invariant: the member's data is only read. */
 export class ForcedRecovery {
@@ -45,15 +48,20 @@ export class ForcedRecovery {
       )
     } catch (error) {
       signal.throwIfAborted()
-      logger.error(
-        'the forced recovery failed and changed nothing; fix the cause and repeat it, run it on another surviving voter, or discard the settings with "grapevine etcd init --force --empty"',
-        { event: 'etcd.recovery-failed', reason: errorMessage(error) },
-      )
+      const reason = errorMessage(error)
+      const remedy =
+        unknownEntryRemedy(reason) ??
+        'fix the cause and repeat it, run it on another surviving voter, or discard the settings with "grapevine etcd init --force --empty"'
+      logger.error(`the forced recovery failed and changed nothing; ${remedy}`, {
+        event: 'etcd.recovery-failed',
+        reason,
+      })
     }
   }
 
   /** Before this voter joins a recovered cluster, gives it the settings on this disk if they are newer. Rejects if it should be retried. */
-  async contribute({ cluster, reports }: Survey): Promise<void> {
+  async contribute(survey: Survey): Promise<void> {
+    const { cluster, reports } = survey
     if (cluster === undefined) return
     const { url, clusterId, members } = cluster
     const { directory, etcd, self, clock, random, logger } = this.#context
@@ -61,6 +69,8 @@ export class ForcedRecovery {
     if (members.some(member => isMemberOf(self, member))) return
     // The member is not stopped while brokers may be using it.
     if (reports.some(report => report.url === self.clientUrl && report.isFormed)) return
+    // A program that cannot join may be unable to read the disk too, so wait for one that can.
+    if ((await joinConflict(this.#context, await programVersion(etcd), survey)) !== undefined) return
     const access = await readEtcdAccess(etcd, [url])
     const store = await EtcdCoordinationStore.connect({
       ...etcd,

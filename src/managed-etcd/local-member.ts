@@ -2,13 +2,15 @@ import { randomUUID } from 'node:crypto'
 import type { MemberReport } from '../../coordination/etcd/etcd-admin.ts'
 import { faultReason } from '../../coordination/etcd/etcd-faults.ts'
 import { Backoff } from '../../core/backoff.ts'
-import { etcdCommand, EtcdProcess, type Bootstrap } from './etcd-process.ts'
+import { anyPeerAddress, etcdCommand, EtcdProcess, unknownEntryRemedy, type Bootstrap } from './etcd-process.ts'
+import { programVersion } from './etcd-program.ts'
 import { hexId } from './etcd-status.ts'
 import { ForcedRecovery } from './forced-recovery.ts'
 import type { MemberContext } from './member-context.ts'
 import type { MemberIdentity, MemberRequest } from './member-directory.ts'
 import { refusalOf } from './operator-commands.ts'
 import { isMemberOf, isResponding, majorityOf, votingMembers, type Survey } from './survey.ts'
+import { joinConflict, resumeConflict } from './version-check.ts'
 import { assertPortsFree } from './voter-ports.ts'
 
 const RESTART_DELAY_FIRST_MS = 500
@@ -21,7 +23,7 @@ const RIVAL_WAIT_MS = 6000
  * is harmless.
  *
  * Invariants: only an operator's request creates a cluster or discards the data of another cluster. A member id is never resumed without
- * its data, which records its Raft votes.
+ * its data, which records its Raft votes. A program whose version does not suit the cluster changes neither the membership nor the data.
  */
 export class LocalMember {
   readonly #context: MemberContext
@@ -66,10 +68,8 @@ export class LocalMember {
     if (this.isRunning) return this.#completeJoin(identity, survey)
     if (clock.now() < this.#nextStartMs) return
     if (this.#founding !== undefined) return this.#carryOut(this.#founding, survey)
-    if (directory.hasData && !this.#hasLostMembership(identity, survey)) {
-      await assertPortsFree(self)
-      this.#start({ peers: [{ name: self.nodeId, peerUrl: self.peerUrl }] })
-    } else if (survey.cluster !== undefined) await this.#join(survey.cluster, survey)
+    if (directory.hasData && !this.#hasLostMembership(identity, survey)) await this.#resume(identity, survey)
+    else if (survey.cluster !== undefined) await this.#join(survey.cluster, survey)
   }
 
   /** Stops etcd for good, without changing the membership. */
@@ -79,11 +79,12 @@ export class LocalMember {
   }
 
   async #carryOut(request: MemberRequest, survey: Survey): Promise<void> {
-    const { directory, self, logger } = this.#context
+    const { directory, etcd, self, logger } = this.#context
     if (!this.isRunning) await assertPortsFree(self)
+    const version = await programVersion(etcd)
     this.#founding = undefined
     // The command has checked this too, but possibly long ago.
-    const reason = await refusalOf(request, survey, self, directory)
+    const reason = await refusalOf(request, survey, this.#context)
     if (reason !== undefined) {
       logger.warn('ignored a grapevine etcd command', { event: 'etcd.request-ignored', request, reason })
       return directory.saveRequest(undefined)
@@ -100,7 +101,26 @@ export class LocalMember {
     await directory.saveIdentity({ isForced: request === 'init --force --empty' })
     if (request === 'join --force') return
     this.#founding = request
-    this.#start({ peers: [{ name: self.nodeId, peerUrl: self.peerUrl }], token: randomUUID() })
+    await directory.createData()
+    this.#start(version, { peers: [{ name: self.nodeId, peerUrl: self.peerUrl }], token: randomUUID() })
+  }
+
+  async #resume(identity: MemberIdentity, survey: Survey): Promise<void> {
+    const { etcd, self } = this.#context
+    await assertPortsFree(self)
+    const version = await programVersion(etcd)
+    const conflict = await resumeConflict(this.#context, version, survey, identity)
+    if (conflict !== undefined) return this.#refuseVersion(conflict)
+    this.#start(version, { peers: [{ name: self.nodeId, peerUrl: self.peerUrl }] })
+  }
+
+  #refuseVersion(reason: string): void {
+    const { clock, logger } = this.#context
+    this.#nextStartMs = clock.now() + this.#backoff.next()
+    logger.error('the etcd member is not started until its program has a suitable version', {
+      event: 'etcd.version-refused',
+      reason,
+    })
   }
 
   /** True if the data's own cluster lists no such voter: it was removed or replaced, has a new address, or never finished joining. */
@@ -113,8 +133,11 @@ export class LocalMember {
 
   /** Replaces this node's former member, if there is one, with a learner. */
   async #join({ url, clusterId, members }: MemberReport, survey: Survey): Promise<void> {
-    const { admin, directory, self, logger } = this.#context
+    const { admin, directory, etcd, self, logger } = this.#context
     await assertPortsFree(self)
+    const version = await programVersion(etcd)
+    const conflict = await joinConflict(this.#context, version, survey)
+    if (conflict !== undefined) return this.#refuseVersion(conflict)
     for (const former of members.filter(member => isMemberOf(self, member))) {
       if (isResponding(survey, former))
         throw new Error(
@@ -133,7 +156,8 @@ export class LocalMember {
       name: id === added.id ? self.nodeId : name || id,
       peerUrl,
     }))
-    this.#start({ peers })
+    await directory.createData()
+    this.#start(version, { peers })
   }
 
   /** Promotes the running member if it is a learner, and opens a new cluster to the brokers once enough voters have joined. */
@@ -154,8 +178,7 @@ export class LocalMember {
       })
     }
     this.#backoff.reset()
-    if (identity.memberId !== own.memberId)
-      await directory.saveIdentity({ ...identity, clusterId: own.clusterId, memberId: own.memberId })
+    await this.#recordMember(identity, own)
     // A member can regain its quorum at a new address, through the connections that it opens itself.
     if (own.members.some(({ id, peerUrl }) => id === own.memberId && peerUrl !== self.peerUrl))
       await admin.updatePeerUrl(own.url, own.memberId, self.peerUrl)
@@ -164,20 +187,34 @@ export class LocalMember {
     if (!own.isFormed && (hasMajority || mayRunAlone)) await admin.markFormed(own.url)
   }
 
-  #start(bootstrap: Bootstrap): void {
+  /** Notes on disk what a later start must know about the member that is now serving. */
+  async #recordMember(identity: MemberIdentity, { clusterId, memberId }: MemberReport): Promise<void> {
+    const { admin, directory, self } = this.#context
+    await directory.markDataUsed()
+    const versions = await admin.versions(self.peerUrl).catch(() => undefined)
+    const clusterVersion = versions?.clusterVersion ?? identity.clusterVersion
+    if (identity.memberId !== memberId || identity.clusterVersion !== clusterVersion)
+      await directory.saveIdentity({ ...identity, clusterId, memberId, clusterVersion })
+  }
+
+  #start(version: string, bootstrap: Bootstrap): void {
     if (this.#isClosed) return
     const { etcd, self, directory, clock, logger } = this.#context
-    const started = new EtcdProcess(etcdCommand(etcd, self, directory.dataPath, bootstrap), clock, logger)
+    const command = etcdCommand(etcd, self, directory.dataPath, bootstrap, anyPeerAddress(version))
+    const started = new EtcdProcess(command, clock, logger)
     this.#process = started
     logger.info('started the etcd member', { event: 'etcd.member-started', etcdPid: started.pid })
     void started.exited.then(reason => {
       if (this.#process !== started) return
       this.#process = undefined
       this.#nextStartMs = clock.now() + this.#backoff.next()
-      logger.error(
-        'the etcd member exited and will be restarted; if its data is corrupt or outdated, run "grapevine etcd join --force" on this node',
-        { event: 'etcd.member-exited', reason },
-      )
+      const remedy =
+        unknownEntryRemedy(reason) ??
+        'if its data is corrupt or outdated, run "grapevine etcd join --force" on this node'
+      logger.error(`the etcd member exited and will be restarted; ${remedy}`, {
+        event: 'etcd.member-exited',
+        reason,
+      })
     })
   }
 

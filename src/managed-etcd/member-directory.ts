@@ -15,12 +15,16 @@ export type MemberRequest = (typeof REQUESTS)[number]
 export interface MemberIdentity {
   readonly clusterId?: string
   readonly memberId?: string
+  /** etcd's cluster version when the member last ran. */
+  readonly clusterVersion?: string | undefined
   /** True after `init --force`: the cluster may be used before a majority of the voters has joined. */
   readonly isForced?: boolean
 }
 
 const REQUEST_FILE = 'request'
 const IDENTITY_FILE = 'member.json'
+/** Marks etcd's data until its member has served. It lies inside the data, so that it never applies to data that an operator puts back. */
+const UNUSED_FILE = 'unused'
 /** A configured directory may be the root of a disk that other programs use too. */
 const OWN_ENTRY = /^(etcd-data|request|member\.json|lost\+found)(\.|$)/
 
@@ -83,11 +87,28 @@ export class MemberDirectory {
     return this.#write(REQUEST_FILE, request)
   }
 
-  /** Moves the data, if any, to `etcd-data.old`, replacing what was set aside before. etcd must not be running. */
+  /**
+   * Moves the data, if any, to `etcd-data.old`, and an earlier copy from there to the next free `etcd-data.old.N`. Deletes data that
+   * has never been used, so that failed attempts to join leave no copies. etcd must not be running.
+   */
   async setDataAside(): Promise<void> {
     if (!existsSync(this.dataPath)) return
-    await rm(`${this.dataPath}.old`, { recursive: true, force: true })
-    await rename(this.dataPath, `${this.dataPath}.old`)
+    if (existsSync(join(this.dataPath, UNUSED_FILE))) return rm(this.dataPath, { recursive: true })
+    const old = `${this.dataPath}.old`
+    let number = 1
+    while (existsSync(`${old}.${number}`)) number++
+    if (existsSync(old)) await rename(old, `${old}.${number}`)
+    await rename(this.dataPath, old)
+  }
+
+  /** Prepares the place for the data of a new member, after `setDataAside`. It counts as unused until `markDataUsed`. */
+  async createData(): Promise<void> {
+    await mkdir(this.dataPath, { mode: 0o700 })
+    await writeFile(join(this.dataPath, UNUSED_FILE), '')
+  }
+
+  markDataUsed(): Promise<void> {
+    return rm(join(this.dataPath, UNUSED_FILE), { force: true })
   }
 
   /** Passes `use` an unused path on this disk, and deletes whatever is there afterwards. */

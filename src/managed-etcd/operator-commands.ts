@@ -5,15 +5,26 @@ import { clusterConflict, configError, GrapevineError } from '../../core/errors.
 import type { Clock } from '../../core/ports/clock.ts'
 import { votersOf, type Voter } from '../config/etcd-voters.ts'
 import type { NodeConfig } from '../config/schema.ts'
+import { programVersion } from './etcd-program.ts'
 import { hexId, NO_QUORUM, statusOf } from './etcd-status.ts'
+import type { MemberContext } from './member-context.ts'
 import { MemberDirectory, type MemberRequest } from './member-directory.ts'
 import { checkVoter } from './preflight.ts'
 import { hasQuorumWithout, isResponding, openEtcdAdmin, takeSurvey, type Survey } from './survey.ts'
+import { joinConflict } from './version-check.ts'
 import { isListening } from './voter-ports.ts'
 import type { ManagedEtcdStatus } from '../schemas/admin/cluster.ts'
 
+/** On a voter whose member is not serving, the warnings also say if the version of its program is the cause. */
 export function readEtcdStatus(config: NodeConfig, clock: Clock): Promise<ManagedEtcdStatus> {
-  return withSurvey(config, clock, statusOf)
+  return withSurvey(config, clock, async (survey, admin) => {
+    const status = statusOf(survey)
+    const self = survey.voters.find(({ nodeId }) => nodeId === config.node.id)
+    if (self === undefined || !survey.faults.has(self.clientUrl)) return status
+    const version = await programVersion(config.coordination.etcd).catch(() => undefined)
+    const conflict = version && (await joinConflict({ admin, self }, version, survey))
+    return conflict ? { ...status, warnings: [...status.warnings, `${self.nodeId}: ${conflict}`] } : status
+  })
 }
 
 /** Leaves a request for this voter's supervisor. Throws CLUSTER_CONFLICT if it is unsafe, and like `checkVoter`. */
@@ -22,21 +33,20 @@ export async function submitRequest(config: NodeConfig, request: MemberRequest, 
   await checkVoter(config, clock.wallNow())
   const directory = new MemberDirectory(config)
   await directory.open()
-  const refusal = await withSurvey(config, clock, survey => refusalOf(request, survey, self, directory))
+  const refusal = await withSurvey(config, clock, (survey, admin) => refusalOf(request, survey, { admin, directory, etcd: config.coordination.etcd, self }))
   if (refusal !== undefined) throw clusterConflict(refusal)
   await directory.saveRequest(request)
 }
 
-/** Returns why the request could create a second cluster or end a quorum, or undefined if it is safe. */
+/** Returns why the request could create a second cluster, end a quorum or leave this voter unable to join, or undefined if it is safe. */
 export async function refusalOf(
   request: MemberRequest,
   survey: Survey,
-  self: Voter,
-  { hasData }: MemberDirectory,
+  { admin, directory, etcd, self }: Pick<MemberContext, 'admin' | 'directory' | 'etcd' | 'self'>,
 ): Promise<string | undefined> {
   if (request === 'join --force')
     return hasQuorumWithout(survey, self)
-      ? undefined
+      ? joinConflict({ admin, self }, await programVersion(etcd), survey)
       : `the other voters have no quorum without ${self.nodeId}, so its data is kept; start them first`
   if (survey.cluster !== undefined)
     return `an etcd cluster with a quorum is already running at ${survey.cluster.url}; the other voters join it when they start`
@@ -46,7 +56,7 @@ export async function refusalOf(
   }
   const remedy =
     'if a majority of the voters has permanently lost its data or changed its address, use --force on one surviving voter'
-  if (hasData) return `${self.nodeId} already has etcd data; start the voters, or ${remedy}`
+  if (directory.hasData) return `${self.nodeId} already has etcd data; start the voters, or ${remedy}`
   const listening = await Promise.all(survey.voters.map(isListening))
   const found = survey.voters[listening.indexOf(true)]
   return found && `${found.nodeId} already listens at ${found.peerUrl}, so a cluster may exist; ${remedy}`

@@ -8,7 +8,7 @@ import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { votersOf } from '../config/etcd-voters.ts'
 import type { NodeConfig } from '../config/schema.ts'
-import { checkProgram } from './etcd-program.ts'
+import { programVersion } from './etcd-program.ts'
 
 /** Object ids of the extended key usages serverAuth and clientAuth. */
 const USAGES = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2']
@@ -19,7 +19,7 @@ const LOG_EVERY_RETRIES = 30
 export async function checkVoter(config: NodeConfig, nowMs: number): Promise<void> {
   const fault = validityFault(await checkCertificate(config), nowMs)
   if (fault !== undefined) throw new GrapevineError('ETCD_FILES_UNUSABLE', fault)
-  await checkProgram(config.coordination.etcd.managed.program, 'set coordination.etcd.managed.program')
+  await programVersion(config.coordination.etcd)
 }
 
 /** A machine may boot before NTP has set its clock, or before its certificate is renewed. Throws like `checkCertificate`. */

@@ -49,6 +49,9 @@ export class ManagedCluster {
   /** These apply from a node's next start. `etcd` overrides keys of `coordination.etcd`. */
   voters: readonly string[] = VOTERS
   etcd: object = {}
+  /** The etcd program of those nodes that do not use the one on PATH. */
+  etcdPrograms: Record<string, string> = {}
+  host = '127.0.0.1'
   workers = 1
   /** The nodes that use their second address. */
   moved: readonly string[] = []
@@ -238,11 +241,12 @@ export class ManagedCluster {
     const certs = this.path('certs', this.voters.includes(id) ? `voters/${id}` : 'client')
     const portOf = (name: string): number =>
       this.#ports.first + 4 * NODES.indexOf(name) + (this.moved.includes(name) ? 2 : 0)
-    const voters = this.voters.map(name => `${name}=127.0.0.1:${portOf(name)}`)
+    const voters = this.voters.map(name => `${name}=${this.host}:${portOf(name)}`)
+    const managed = { voters, program: this.etcdPrograms[id] ?? 'etcd' }
     const files = { caFile: `${certs}/ca.pem`, certFile: `${certs}/node.pem`, keyFile: `${certs}/node.key` }
     return {
       node: { id, dataDir: this.path(id), workers: this.workers },
-      coordination: { store: 'etcd', etcd: { ...files, managed: { voters }, ...this.etcd } },
+      coordination: { store: 'etcd', etcd: { ...files, managed, ...this.etcd } },
       mqtt: { host: '127.0.0.1', port: 0 },
       mesh: { host: '127.0.0.1', port: 0 },
       admin: { port: 0 },

@@ -4,6 +4,7 @@ import { readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { get } from 'node:https'
 import { createServer } from 'node:tls'
 import { votersOf } from '../../src/config/etcd-voters.ts'
+import { issueCertificate } from '../../src/managed-etcd/certificate-authority.ts'
 import { createCertificates } from '../../src/managed-etcd/create-certificates.ts'
 import { ownVoter } from '../../src/managed-etcd/operator-commands.ts'
 import { checkVoter } from '../../src/managed-etcd/preflight.ts'
@@ -83,6 +84,22 @@ describe('a managed etcd', function () {
     await assert
       .rejects(connectEtcd(cluster.config('d'), ports), /127\.0\.0\.2 is not in the cert/)
       .finally(() => server.close())
+  })
+
+  it('admits a voter whose connections come from an address that its certificate lacks', async () => {
+    // Linux connects to every loopback address from 127.0.0.1.
+    cluster.host = '127.0.0.2'
+    const read = (name: string): Promise<string> => readFile(cluster.path('certs', name), 'utf8')
+    const authority = { cert: await read('ca.pem'), key: await read('ca.key') }
+    for (const subject of ['a', 'b']) {
+      const request = { subject, hosts: [cluster.host], isClient: true }
+      const { cert, key } = issueCertificate(authority, request, Date.now())
+      await writeFile(cluster.path('certs/voters', subject, 'node.pem'), cert)
+      await writeFile(cluster.path('certs/voters', subject, 'node.key'), key)
+    }
+    await cluster.request('a', 'init')
+    await cluster.supervise('a', 'b')
+    await cluster.logged('b', /etcd.member-promoted/)
   })
 
   it('is still founded if etcd fails at its first start', async () => {
