@@ -10,7 +10,11 @@ import { join } from 'node:path'
 import { cached, isCached } from './tool-cache.ts'
 
 /** The version to build for each release series. */
-export const etcdReleases: Readonly<Record<string, string>> = { '3.5': '3.5.36', '3.6': '3.6.17', '3.7': '3.7.5' }
+export const etcdReleases: Readonly<Record<string, string>> = {
+  '3.5': '3.5.36',
+  '3.6': '3.6.17',
+  '3.7': '3.7.5',
+}
 
 /** etcd 3.5 needs this old OpenTelemetry release; Go would otherwise select a later one that other modules require. */
 const OLD_TELEMETRY =

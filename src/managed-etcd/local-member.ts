@@ -2,7 +2,13 @@ import { randomUUID } from 'node:crypto'
 import type { MemberReport } from '../../coordination/etcd/etcd-admin.ts'
 import { faultReason } from '../../coordination/etcd/etcd-faults.ts'
 import { Backoff } from '../../core/backoff.ts'
-import { anyPeerAddress, etcdCommand, EtcdProcess, unknownEntryRemedy, type Bootstrap } from './etcd-process.ts'
+import {
+  anyPeerAddress,
+  etcdCommand,
+  EtcdProcess,
+  unknownEntryRemedy,
+  type Bootstrap,
+} from './etcd-process.ts'
 import { programVersion } from './etcd-program.ts'
 import { hexId } from './etcd-status.ts'
 import { ForcedRecovery } from './forced-recovery.ts'
@@ -162,7 +168,7 @@ export class LocalMember {
 
   /** Promotes the running member if it is a learner, and opens a new cluster to the brokers once enough voters have joined. */
   async #completeJoin(identity: MemberIdentity, survey: Survey): Promise<void> {
-    const { admin, directory, self, clock, logger } = this.#context
+    const { admin, self, clock, logger } = this.#context
     const { reports, voters } = survey
     const own = reports.find(({ url }) => url === self.clientUrl)
     if (own === undefined) {

@@ -33,7 +33,9 @@ export async function submitRequest(config: NodeConfig, request: MemberRequest, 
   await checkVoter(config, clock.wallNow())
   const directory = new MemberDirectory(config)
   await directory.open()
-  const refusal = await withSurvey(config, clock, (survey, admin) => refusalOf(request, survey, { admin, directory, etcd: config.coordination.etcd, self }))
+  const refusal = await withSurvey(config, clock, (survey, admin) =>
+    refusalOf(request, survey, { admin, directory, etcd: config.coordination.etcd, self }),
+  )
   if (refusal !== undefined) throw clusterConflict(refusal)
   await directory.saveRequest(request)
 }

@@ -169,7 +169,8 @@ describe('a managed etcd whose voters have different versions @soak', function (
     await cluster.supervise('c')
     await eventually(() => assert.match(cluster.log('a') + cluster.log('b'), /panic: not implemented/))
     await cluster.stop('c')
-    for (const id of ['a', 'b']) await cluster.logged(id, /install etcd 3\.5 on every voter.*etcd.member-exited/)
+    for (const id of ['a', 'b'])
+      await cluster.logged(id, /install etcd 3\.5 on every voter.*etcd.member-exited/)
 
     await install('3.5', ...VOTERS)
     assert.deepEqual(await cluster.dump('a'), DATA)
