@@ -1,10 +1,12 @@
 /** Counts and reports the QoS 1 and 2 forwards that a node gives up. */
 import type { NodeId } from '../../core/ids.ts'
+import type { OutboxRecord } from '../../core/ports/storage/outbox-journal.ts'
 import type { Publication } from '../../core/publication.ts'
 import { decodePublish, stampPublish } from '../wire/forward-codec.ts'
 import type { ForwardContext } from './forward-context.ts'
+import type { Outbox } from './outbox.ts'
 
-export interface DiscardedForward {
+interface DiscardedForward {
   /** Empty for an outbox record that was lost to damage. */
   readonly frame: Uint8Array
   readonly publisher: string
@@ -14,12 +16,12 @@ export interface DiscardedForward {
 
 const COUNTERS = { expired: 'outboxExpired', full: 'outboxDropped', 'node-forgotten': 'abandoned' } as const
 
-/** `remove` deletes the forwards from the outbox, in the same batch as their loss record. */
+type PeerContext = ForwardContext & { readonly nodeId: NodeId }
+
 export function discardForwards(
-  { local, stats, nodeId }: ForwardContext & { readonly nodeId: NodeId },
+  { local, stats, nodeId }: PeerContext,
   cause: keyof typeof COUNTERS,
   forwards: readonly DiscardedForward[],
-  remove?: () => void,
 ): void {
   local.journal.atomically(() => {
     for (const forward of forwards) {
@@ -37,7 +39,14 @@ export function discardForwards(
         isStored: true,
       })
     }
-    remove?.()
+  })
+}
+
+/** Deletes expired records from the outbox, in the same batch as their loss record. */
+export function discardExpired(context: PeerContext, outbox: Outbox, records: readonly OutboxRecord[]): void {
+  context.local.journal.atomically(() => {
+    discardForwards(context, 'expired', records)
+    for (const { position, frame, publisher } of records) outbox.remove(position, frame.length, publisher)
   })
 }
 

@@ -23,7 +23,7 @@ import { isForGroup, qosOf, withExpiry, withoutTarget } from '../wire/forward-co
 import { CountingAcceptance } from '../../core/counting-acceptance.ts'
 import type { Outbox } from './outbox.ts'
 import { OutgoingForwards, type OutgoingForward } from './outgoing-forwards.ts'
-import { discardForwards } from './forward-discards.ts'
+import { discardExpired, discardForwards } from './forward-discards.ts'
 import type { ForwardContext } from './forward-context.ts'
 
 export interface OutboxLimits {
@@ -354,7 +354,7 @@ export class PeerQueue implements Backlog {
     if (expiresAtMs !== undefined && expiresAtMs <= timeline.now()) {
       // The record leaves ahead of those in the window, so it must not count towards `hasPassed`.
       if (this.#outgoing.count > 0) this.#added--
-      this.#removeExpired([{ position, frame, publisher, expiresAtMs }])
+      discardExpired(this.#components, this.#outbox, [{ position, frame, publisher, expiresAtMs }])
     } else {
       // Copy the frame, because sending modifies it.
       const copy = Uint8Array.from(frame)
@@ -370,17 +370,10 @@ export class PeerQueue implements Backlog {
     const unread = records.filter(({ position }) => this.#outbox.isUnread(position))
     const inWindow =
       this.#isOffline && unread.length < records.length ? this.#outgoing.extract(isExpired) : []
-    this.#removeExpired([...unread, ...inWindow])
+    discardExpired(this.#components, this.#outbox, [...unread, ...inWindow])
     this.#added -= unread.length + inWindow.length
     if (unread.length > 0) this.#newest.length = 0
     this.#useFreedSpace()
-  }
-
-  #removeExpired(records: readonly OutboxRecord[]): void {
-    discardForwards(this.#components, 'expired', records, () => {
-      for (const { position, frame, publisher } of records)
-        this.#outbox.remove(position, frame.length, publisher)
-    })
   }
 
   #hasRoom(): boolean {
