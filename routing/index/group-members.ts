@@ -3,12 +3,15 @@ import type { LocalDelivery, LocalSubscription, SharedGroup } from '../../core/p
 import { packetBytesOf, type Publication } from '../../core/publication.ts'
 import { eligibility, type BacklogEntry, type Eligibility } from '../../core/shared-members.ts'
 
+/** A key tries this many of the connected members, so that its choice stays the same while others stall. It then tries only responsive ones. */
+const STABLE_CHOICES = 16
+
 /**
  * The local members of one shared subscription, sorted by client id. The search for a recipient starts at the
  * round-robin position, or at the caller's `ticket` (see `SharedTickets`). A message goes to the first member that can receive it now,
  * else to a busy one with queue space, else to a stalled or, after that, an offline one whose session can store it, else to a full one
  * that `isSuitable`, else to any that may read it. A member that `isUnverified` is chosen only if no other one has space. Invariant:
- * `#connected` reflects each member's state at its first `put` or latest `refresh`.
+ * `#connected` and `#responsive` reflect each member's state at its first `put` or latest `refresh`.
  */
 export class GroupMembers implements SharedGroup {
   readonly group: string
@@ -18,6 +21,8 @@ export class GroupMembers implements SharedGroup {
    * The connected members, sorted like `#members`. A separate list avoids scanning many offline members per message.
    */
   readonly #connected: LocalSubscription[] = []
+  /** The connected members that are not stalled, for the same reason. */
+  readonly #responsive: LocalSubscription[] = []
   #turn = 0
   /** Numbers of recent messages given to each member, indexed like `#members`. They are reset whenever membership changes. */
   readonly #given: number[] = []
@@ -37,11 +42,11 @@ export class GroupMembers implements SharedGroup {
   }
 
   get isStalled(): boolean {
-    return this.#connected.length > 0 && this.#connected.every(({ subscriber }) => subscriber.isStalled)
+    return this.#connected.length > 0 && this.#responsive.length === 0
   }
 
   readyMembers(): LocalSubscription[] {
-    return this.#connected.filter(({ subscriber }) => subscriber.canTakeShared)
+    return this.#responsive.filter(({ subscriber }) => subscriber.canTakeShared)
   }
 
   hasSpaceFor(message: BacklogEntry): boolean | undefined {
@@ -55,9 +60,8 @@ export class GroupMembers implements SharedGroup {
   }
 
   ownerOf(message: BacklogEntry): LocalDelivery | undefined {
-    const count = this.#connected.length
-    for (let step = 0; step < count; step++) {
-      const member = this.#connected[keyedIndex(message.ticket, step, count)] as LocalSubscription
+    for (let step = 0, count = this.#keyedChoiceCount; step < count; step++) {
+      const member = this.#keyedChoice(message.ticket, step)
       if (member.subscriber.isStalled !== true && mayTakeOver(member, message)) return member.subscriber
     }
     return undefined
@@ -69,13 +73,13 @@ export class GroupMembers implements SharedGroup {
     const known = indexOf(this.#members, subscriber)
     if (known !== -1) {
       this.#members[known] = subscription
-      const at = indexOf(this.#connected, subscriber)
-      if (at !== -1) this.#connected[at] = subscription
+      replace(this.#connected, subscription)
+      replace(this.#responsive, subscription)
       return false
     }
     const index = upperBound(this.#members, subscriber.clientId)
     this.#members.splice(index, 0, subscription)
-    if (subscriber.isConnected) insert(this.#connected, subscription)
+    this.#list(subscription)
     this.#given.push(0)
     this.#resetCounts()
     if (index < this.#turn) this.#turn++
@@ -87,18 +91,29 @@ export class GroupMembers implements SharedGroup {
     const index = indexOf(this.#members, subscriber)
     if (index === -1) return false
     this.#members.splice(index, 1)
-    remove(this.#connected, subscriber)
+    this.#unlist(subscriber)
     this.#given.pop()
     this.#resetCounts()
     if (index < this.#turn) this.#turn--
     return true
   }
 
-  /** Updates the list of connected members. Call when the subscriber's client connects or disconnects. */
+  /** Call when the subscriber's client connects, disconnects, stalls or recovers. */
   refresh(subscriber: LocalDelivery): void {
-    remove(this.#connected, subscriber)
+    this.#unlist(subscriber)
     const member = this.#members[indexOf(this.#members, subscriber)]
-    if (member !== undefined && subscriber.isConnected) insert(this.#connected, member)
+    if (member !== undefined) this.#list(member)
+  }
+
+  #list(member: LocalSubscription): void {
+    const { isConnected, isStalled } = member.subscriber
+    if (isConnected) insert(this.#connected, member)
+    if (isConnected && isStalled !== true) insert(this.#responsive, member)
+  }
+
+  #unlist(subscriber: LocalDelivery): void {
+    remove(this.#connected, subscriber)
+    remove(this.#responsive, subscriber)
   }
 
   next(
@@ -182,19 +197,58 @@ export class GroupMembers implements SharedGroup {
     publication: Publication | undefined,
     isKeyed: boolean,
   ): LocalSubscription | undefined {
-    const count = this.#connected.length
+    const responsive = this.#responsive
+    const count = isKeyed ? this.#keyedChoiceCount : responsive.length
+    const first = isKeyed ? 0 : this.#responsiveFrom(start)
     let best: LocalSubscription | undefined
-    let levelMax: number = among
+    let levelMax: number = Math.min(among, eligibility.connected)
     for (let step = 0; step < count; step++) {
-      const index = isKeyed ? keyedIndex(start, step, count) : (start + step) % count
-      const member = this.#connected[index] as LocalSubscription
+      const member = isKeyed
+        ? this.#keyedChoice(start, step)
+        : (responsive[(first + step) % count] as LocalSubscription)
       const level = levelOf(member.subscriber, isKeyed, member.qos === 0 || publication?.qos === 0)
       if (level > levelMax || !hasRoom(member, publication)) continue
       if (level === eligibility.ready) return member
       best = member
       levelMax = level - 1
     }
-    return best
+    return best ?? (among < eligibility.keeping ? undefined : this.#nextWithRoom(start, publication, isKeyed))
+  }
+
+  /** Returns the first connected member with queue space, even if it is stalled. */
+  #nextWithRoom(
+    start: number,
+    publication: Publication | undefined,
+    isKeyed: boolean,
+  ): LocalSubscription | undefined {
+    const count = this.#connected.length
+    for (let step = 0; step < count; step++) {
+      const index = isKeyed ? keyedIndex(start, step, count) : (start + step) % count
+      const member = this.#connected[index] as LocalSubscription
+      if (hasRoom(member, publication)) return member
+    }
+    return undefined
+  }
+
+  /** Converts a position in `#connected` to the index of the next member in `#responsive`. */
+  #responsiveFrom(position: number): number {
+    const count = this.#connected.length
+    if (this.#responsive.length === count) return position
+    return lowerBound(
+      this.#responsive,
+      (this.#connected[position % count] as LocalSubscription).subscriber.clientId,
+    )
+  }
+
+  get #keyedChoiceCount(): number {
+    const count = this.#connected.length
+    return count <= STABLE_CHOICES ? count : STABLE_CHOICES + this.#responsive.length
+  }
+
+  #keyedChoice(ticket: number, step: number): LocalSubscription {
+    const members = step < STABLE_CHOICES ? this.#connected : this.#responsive
+    const choice = step < STABLE_CHOICES ? step : step - STABLE_CHOICES
+    return members[keyedIndex(ticket, choice, members.length)] as LocalSubscription
   }
 
   /** Halves the counts, so that recent messages dominate. */
@@ -257,6 +311,11 @@ function mayRead({ subscriber, group }: LocalSubscription, topic: string): boole
 
 function insert(members: LocalSubscription[], member: LocalSubscription): void {
   members.splice(upperBound(members, member.subscriber.clientId), 0, member)
+}
+
+function replace(members: LocalSubscription[], member: LocalSubscription): void {
+  const index = indexOf(members, member.subscriber)
+  if (index !== -1) members[index] = member
 }
 
 function remove(members: LocalSubscription[], subscriber: LocalDelivery): void {

@@ -11,6 +11,7 @@ import { handleConnect } from './connect.ts'
 import { handleDisconnect } from './disconnect.ts'
 import { handlePublish } from './publish.ts'
 import { handleSubscribe, handleUnsubscribe } from './subscribe.ts'
+import { yieldIfDue } from './turn-limit.ts'
 import type { Connection } from './connection.ts'
 
 /** Packet types whose reserved flags are 0010. All others except PUBLISH have 0000 [MQTT-2.1.3-1]. */
@@ -45,6 +46,7 @@ export function handlePacket(
   end: number,
 ): SinkAction {
   const answer = dispatch(connection, bytes, start, bodyStart, end)
+  if (answer === 'continue') return yieldIfDue(connection, (bytes[start] as number) >> 4)
   if (typeof answer === 'string') return answer
   connection.fail(answer)
   return 'closed'

@@ -20,6 +20,8 @@ const POSITION_OFFSET = 2 ** 32
 export class ReplayHold {
   /** The replays of the new subscriptions, by filter. A subscription stays new until all of these have ended. */
   readonly #replays = new Map<string, RetainedReplay>()
+  /** Those of `#replays` that have not ended. */
+  readonly #unfinished = new Set<RetainedReplay>()
   readonly #session: Session
   readonly #retained: ReplaySource
   readonly #clock: HoldServices['clock']
@@ -44,7 +46,15 @@ export class ReplayHold {
   begin(replay: RetainedReplay): void {
     if (this.#clock.now() >= this.#untilMs) this.end()
     if (this.#replays.size === 0) this.#untilMs = this.#clock.now() + limits.heldMsMax
-    this.#replays.set(replay.subscription.filter, replay)
+    const { filter } = replay.subscription
+    const earlier = this.#replays.get(filter)
+    if (earlier !== undefined) this.#unfinished.delete(earlier)
+    this.#replays.set(filter, replay)
+    this.#unfinished.add(replay)
+  }
+
+  ended(replay: RetainedReplay): void {
+    this.#unfinished.delete(replay)
   }
 
   waitsFor(replay: RetainedReplay): boolean {
@@ -65,7 +75,7 @@ export class ReplayHold {
 
   /** Releases the messages that no longer wait for a replay. Call it when replays have ended. */
   release(): void {
-    if ([...this.#replays.values()].every(({ isClosed }) => isClosed)) return this.end()
+    if (this.#unfinished.size === 0) return this.end()
     const topics = (this.#topics = new Set<string>())
     const isFree = ({ publication: { topic }, match }: HeldMessage): boolean => {
       if (this.#replaysAheadOf(match).length > 0) topics.add(topic)
@@ -78,6 +88,7 @@ export class ReplayHold {
   end(maySend = true): void {
     const replays = [...this.#replays.values()]
     this.#replays.clear()
+    this.#unfinished.clear()
     this.#topics.clear()
     if (this.isEmpty) return
     for (const message of this.#messages.take()) this.#session.deliverHeld(message, maySend)

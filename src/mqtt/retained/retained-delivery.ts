@@ -25,6 +25,8 @@ export class RetainedDelivery {
   readonly #live: ReplayHold
   /** Oldest first. */
   readonly #replays = new Set<RetainedReplay>()
+  /** The same replays, so that a packet with many filters need not scan them for each. */
+  readonly #byFilter = new Map<string, Set<RetainedReplay>>()
   readonly #resume = (): void => this.pump()
   #isPumping = false
   /** True if a replay has ended since live messages were last released. */
@@ -56,7 +58,7 @@ export class RetainedDelivery {
   }
 
   isReplaying(subscription: LocalSubscription): boolean {
-    return [...this.#replays].some(replay => replay.subscription === subscription)
+    return this.#replaysOf(subscription.filter).some(replay => replay.subscription === subscription)
   }
 
   /**
@@ -67,6 +69,7 @@ export class RetainedDelivery {
     const replay = new RetainedReplay(subscription, this.#session, this.#retained, this.#resume, this.#onLost)
     replay.heldFrom = this.#live.nextPosition
     this.#replays.add(replay)
+    this.#byFilter.getOrInsertComputed(subscription.filter, () => new Set()).add(replay)
     if (isNew) this.#live.begin(replay)
     return replay
   }
@@ -76,9 +79,9 @@ export class RetainedDelivery {
     if (!isGranted) {
       this.#drop(replay)
     } else if (this.#replays.size > REPLAYS_MAX) {
-      for (const earlier of this.#replays) {
+      for (const earlier of this.#replaysOf(replay.subscription.filter)) {
         if (earlier.isHeld) break
-        if (earlier.subscription.filter === replay.subscription.filter) this.#drop(earlier)
+        this.#drop(earlier)
       }
     }
     replay.isHeld = false
@@ -88,13 +91,12 @@ export class RetainedDelivery {
   /** Returns true if an UNSUBSCRIBE of these filters must wait; see `RetainedReplay.awaitFirstBatch`. */
   awaitFirstBatches(filters: readonly string[]): boolean {
     if (this.#replays.size > REPLAYS_MAX) return false
-    const ending = [...this.#replays].filter(({ subscription }) => filters.includes(subscription.filter))
+    const ending = [...new Set(filters)].flatMap(filter => [...this.#replaysOf(filter)])
     return ending.filter(replay => replay.awaitFirstBatch()).length > 0
   }
 
   unsubscribed(filter: string): void {
-    for (const replay of this.#replays) {
-      if (replay.subscription.filter !== filter) continue
+    for (const replay of this.#replaysOf(filter)) {
       if (this.#replays.size > REPLAYS_MAX) this.#drop(replay)
       else replay.unsubscribe()
     }
@@ -147,9 +149,17 @@ export class RetainedDelivery {
     this.#retained.budget.cancel(this.#resume)
   }
 
+  #replaysOf(filter: string): IteratorObject<RetainedReplay> {
+    return (this.#byFilter.get(filter) ?? []).values()
+  }
+
   #drop(replay: RetainedReplay): void {
     if (!this.#replays.delete(replay)) return
+    const { filter } = replay.subscription
+    const ofFilter = this.#byFilter.get(filter)!
+    if (ofFilter.delete(replay) && ofFilter.size === 0) this.#byFilter.delete(filter)
     replay.close()
+    this.#live.ended(replay)
     this.#hasEndedReplays = true
   }
 }
