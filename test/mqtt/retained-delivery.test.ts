@@ -65,7 +65,7 @@ describe('RetainedDelivery', () => {
 
   const add = (messages: Publication[], options: LocalSubscription): void => {
     for (const each of messages) index.set(each)
-    delivery.release(delivery.hold(options, true), true)
+    delivery.release([delivery.hold(options, true)], true)
   }
 
   const come = (topic: string, payload?: string): void => {

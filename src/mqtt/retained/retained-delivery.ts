@@ -74,18 +74,21 @@ export class RetainedDelivery {
     return replay
   }
 
-  /** Starts the replay, or drops it if the subscription was not granted. */
-  release(replay: RetainedReplay, isGranted: boolean): void {
-    if (!isGranted) {
-      this.#drop(replay)
-    } else if (this.#replays.size > REPLAYS_MAX) {
-      for (const earlier of this.#replaysOf(replay.subscription.filter)) {
-        if (earlier.isHeld) break
-        this.#drop(earlier)
-      }
+  /** Starts the replays, or drops them if the subscriptions were not granted. */
+  release(replays: readonly RetainedReplay[], isGranted: boolean): void {
+    for (const replay of replays) {
+      if (!isGranted) this.#drop(replay)
+      else if (this.#replays.size > REPLAYS_MAX) this.#dropReleased(replay.subscription.filter)
+      replay.isHeld = false
     }
-    replay.isHeld = false
     this.pump()
+  }
+
+  #dropReleased(filter: string): void {
+    for (const earlier of this.#replaysOf(filter)) {
+      if (earlier.isHeld) break
+      this.#drop(earlier)
+    }
   }
 
   /** Returns true if an UNSUBSCRIBE of these filters must wait; see `RetainedReplay.awaitFirstBatch`. */

@@ -106,7 +106,7 @@ export function retainedStarter(
     const delayMs = barrier.isAppliedUpTo(subscribedAtMs) ? 0 : limits.retainedUnconfirmedMs
     const routedFromMs = Math.ceil(clock.now() + delayMs)
     for (const { subscription } of replays) subscription.routedFromMs = routedFromMs
-    for (const replay of replays) delivery.release(replay, isGranted)
+    delivery.release(replays, isGranted)
   }
 }
 
