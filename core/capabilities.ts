@@ -35,6 +35,8 @@ export const capabilities = {
   accessParts: { protocolLevel: 5 },
   /** The member accepts the loss records of a member that drains or has failed (PROTOCOL 1.21). */
   lossHandover: { protocolLevel: 5 },
+  /** The member reports and collects the outcomes of traced messages, and traces a client (routing/WIRE.md). */
+  tracedOutcomes: { protocolLevel: 5 },
 } satisfies Record<string, Requirement>
 
 export type Capability = keyof typeof capabilities

@@ -420,8 +420,8 @@ export const limits = {
   traceSpansMax: 20_000,
   /** Events per span; the excess is omitted. */
   traceEventsMax: 128,
-  /** Clients named in a span's `delivered` event; the rest is only counted. */
-  traceClientsMax: 10,
+  /** Recipients whose outcomes a trace shows, per message and node; the rest is only counted. */
+  traceRecipientsMax: 100,
   /** Size of a trace frame between nodes; a longer one closes the link, and a span that does not fit is omitted. */
   traceFrameBytesMax: 128 * 1024,
   /** Filters that a node samples at one time for the topic tree; the least recently requested one is evicted. */

@@ -28,6 +28,7 @@ import { digestIfLong, isSame, SharedDispatchLog } from './forward/shared-dispat
 import { storableWill, WillOrder } from './forward/will-order.ts'
 import { SeenMessages } from './forward/seen-messages.ts'
 import type { SharedTickets } from './index/shared-tickets.ts'
+import type { SubscriptionSource } from './trace/skipped-subscribers.ts'
 import { TracePoint } from './trace/trace-point.ts'
 import { targetGroupOf } from './wire/forward-codec.ts'
 
@@ -41,6 +42,7 @@ export interface Sender {
 /** Returned instead of a match count if the publication was already delivered. */
 export const DUPLICATE = -1
 
+type RouterIndex = Pick<LocalIndex, 'match' | 'matchShared'> & SubscriptionSource
 type RouterJournal = Pick<SessionJournal, 'appended' | 'atomically'>
 
 /** Group name of the forwarding target for queues. It cannot collide with a client's group, whose name has no slash. */
@@ -76,7 +78,7 @@ export class LocalRouter {
   readonly wills = new WillOrder()
   /** Shared-subscription members whose sessions are migrating to another node. */
   readonly #leaving = new Set<LocalSubscription & SharedTarget>()
-  readonly #index: Pick<LocalIndex, 'match' | 'matchShared'>
+  readonly #index: RouterIndex
   /** The session journal. What a delivery appends must be committed before the publication is acknowledged. */
   readonly journal: RouterJournal
   readonly tickets: SharedTickets
@@ -90,12 +92,7 @@ export class LocalRouter {
   /** The nodes, including this one, to which QoS 2 shared-subscription messages other than wills were dispatched. */
   readonly dispatches: SharedDispatchLog
 
-  constructor(
-    index: Pick<LocalIndex, 'match' | 'matchShared'>,
-    journal: RouterJournal,
-    seenJournal: SeenJournal,
-    tickets: SharedTickets,
-  ) {
+  constructor(index: RouterIndex, journal: RouterJournal, seenJournal: SeenJournal, tickets: SharedTickets) {
     this.#index = index
     this.journal = journal
     this.#seenJournal = seenJournal
@@ -167,13 +164,13 @@ export class LocalRouter {
     const { publisher, topic } = publication
     const from = sender?.nodeId
     const matches = this.#index.match(topic)
+    this.point.tracer?.matched(publication, matches, this.#index)
     for (let i = 0; i < matches.length; i++) {
       const match = matches[i] as LocalMatch
       // No Local [MQTT-3.8.3-3].
       if (match.noLocal && publisher !== '' && match.subscriber.clientId === publisher) continue
       match.subscriber.deliver(publication, match, from)
     }
-    if (this.point.current !== undefined) this.point.current.delivered(matches, publisher)
     return matches.length
   }
 
@@ -323,6 +320,7 @@ export class LocalRouter {
     const before = this.journal.appended
     const member = group.next(this.tickets.draw(publication), among, publication, this.tickets.isKeyed)
     if (member === undefined) return undefined
+    this.point.current?.matchedMember(member.subscriber.clientId, group)
     if (key === undefined) member.subscriber.deliver(publication, member)
     else {
       this.journal.atomically(() => {
@@ -330,8 +328,6 @@ export class LocalRouter {
         member.subscriber.deliver(publication, member)
       })
     }
-    if (this.point.current !== undefined)
-      this.point.current.deliveredToMember(member.subscriber.clientId, group)
     const after = this.journal.appended
     return after > before ? after : 0
   }

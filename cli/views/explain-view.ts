@@ -7,14 +7,17 @@ type ReasonView = NodeView['reasons'][number]
 
 export function renderExplanation(view: ExplanationView, nowMs: number): string {
   const { nodeId, topic, qos, local, nodes, nodesLeftOut, groups, retained, waitsFor } = view
+  const message = `a message published on ${nodeId} to ${printableName(topic)} with QoS ${qos}`
+  if (view.stopped !== undefined) return stoppedLines(message, view.stopped, view).join('\n')
   const lines = [
-    `a message published on ${nodeId} to ${printableName(topic)} with QoS ${qos} would go to`,
+    `${message} would go to`,
     '',
     ...(view.hook === true ? ['the onPublish hook, which may change or stop it', ''] : []),
     ...ruleLines(view),
     `clients of ${nodeId}: ${local.total}`,
     ...indentedTable(local.clients.map(clientRow)),
     ...rest(local.clients.length, local.total),
+    ...remoteLines(view),
     '',
     `other nodes: ${nodes.total} of ${nodes.total + nodesLeftOut}`,
     ...nodes.list.flatMap(nodeLines),
@@ -57,6 +60,35 @@ export function renderExplanation(view: ExplanationView, nowMs: number): string 
   return lines.join('\n')
 }
 
+function stoppedLines(
+  message: string,
+  { reason, detail }: NonNullable<ExplanationView['stopped']>,
+  view: ExplanationView,
+): string[] {
+  // The ACL is checked before the hook.
+  const unless =
+    view.hook === true && reason !== 'denied' ? ', unless the onPublish hook changes its topic' : ''
+  const subscriberCount = view.local.total + (view.remote?.total ?? 0)
+  return [
+    `${message} would not be published${unless}: ${printable(detail)}`,
+    '',
+    ...(reason === 'denied' ? [] : ruleLines(view)),
+    `subscribers that would not get it: ${subscriberCount}`,
+  ]
+}
+
+function remoteLines({ remote, unresponsive = [], outdated = [] }: ExplanationView): string[] {
+  if (remote === undefined) return []
+  return [
+    '',
+    `clients of other nodes: ${remote.total}`,
+    ...indentedTable(remote.clients.map(client => clientRow(client).toSpliced(1, 0, client.nodeId))),
+    ...rest(remote.clients.length, remote.total),
+    ...unresponsive.map(nodeId => `  unknown for ${nodeId}, which did not respond`),
+    ...outdated.map(nodeId => `  unknown for ${nodeId}, which runs an older release`),
+  ]
+}
+
 function ruleLines({ topic, routedTopic = topic, rules = [] }: ExplanationView): string[] {
   if (rules.length === 0) return []
   return [
@@ -81,7 +113,10 @@ function clientRow(client: ExplanationView['local']['clients'][number]): string[
   ]
   if (client.denied) return [...row, 'not delivered: denied by the ACL']
   if (client.skipped) return [...row, 'not delivered: its own message (No Local)']
-  return [...row, client.noLocal ? 'No Local' : '']
+  const outcome = [client.outcome?.replace('-', ' '), client.detail]
+    .filter(part => part !== undefined)
+    .join(': ')
+  return [...row, outcome, client.noLocal ? 'No Local' : '']
 }
 
 function nodeLines(node: NodeView): string[] {

@@ -1,4 +1,6 @@
 import type { TraceSpanView } from '../../src/schemas/admin/traces.ts'
+import { limits } from '../../core/limits.ts'
+import { counted } from '../../core/plural.ts'
 import { printableName, table } from './table.ts'
 
 interface Step {
@@ -7,12 +9,17 @@ interface Step {
   readonly what: string
 }
 
-/** Renders the trace of one message: its steps on all nodes in time order, relative to the publish. */
-export function renderTrace(spans: readonly TraceSpanView[]): string {
-  const steps = spans.flatMap(stepsOf).sort((a, b) => a.atMs - b.atMs)
+/**
+ * Renders the trace of one message: its steps on all nodes in time order, relative to the publish. The first `shownCount` spans have been
+ * printed before, and are left out.
+ */
+export function renderTrace(spans: readonly TraceSpanView[], shownCount = 0): string {
+  const steps = spans
+    .slice(shownCount)
+    .flatMap(stepsOf)
+    .sort((a, b) => a.atMs - b.atMs)
   const root = spans.find(span => span.name === 'publish')
-  const [first] = steps
-  const from = root?.startMs ?? first?.atMs ?? 0
+  const from = root?.startMs ?? Math.min(...spans.map(({ startMs }) => startMs))
   const attributes = (root ?? spans[0])?.attributes ?? {}
   const publisher = textOf(attributes['messaging.client.id'])
   const title = [
@@ -21,6 +28,7 @@ export function renderTrace(spans: readonly TraceSpanView[]): string {
     ...(publisher === '' ? [] : [`from ${printableName(publisher)}`]),
     new Date(from).toISOString(),
     `trace ${spans[0]?.traceId ?? ''}`,
+    ...(shownCount > 0 ? ['(continued)'] : []),
   ].join('  ')
   const rows = steps.map(({ atMs, nodeId, what }) => [
     `${(atMs - from).toFixed(2).padStart(10)} ms`,
@@ -45,7 +53,12 @@ function stepsOf(span: TraceSpanView): Step[] {
 
 function startText({ name, attributes }: TraceSpanView, peer: string): string {
   if (name === 'receive') return `received from ${peer}`
-  if (name === 'publish') return 'published'
+  if (name === 'deliver') return outcomeText(attributes)
+  const sentTo = attributes['grapevine.published.topic']
+  if (name === 'publish')
+    return sentTo === undefined
+      ? 'published'
+      : `published to ${printableName(textOf(sentTo))}, which the hook, a rule or a delay changed`
   const group = attributes['grapevine.group']
   const target =
     group === undefined
@@ -62,10 +75,12 @@ function eventText(
 ): string {
   const isForward = span === 'forward'
   switch (name) {
-    case 'delivered':
-      return deliveredText(attributes)
+    case 'matched':
+      return matchedText(attributes)
+    case 'stopped':
+      return `not published: ${textOf(attributes['detail'])}`
     case 'sent':
-      return `sent to ${peer}`
+      return `forwarded to ${peer}`
     case 'dropped':
       return `dropped: no link to ${peer}, or its queue is full`
     case 'stored':
@@ -93,11 +108,33 @@ function textOf(value: string | number | boolean | undefined): string {
   return value === undefined ? '' : String(value)
 }
 
-function deliveredText({ clients, names, group, filter }: TraceSpanView['attributes']): string {
+function matchedText({ clients, names, group, filter }: TraceSpanView['attributes']): string {
   if (group !== undefined)
-    return `delivered to ${textOf(names)}, the member of $share/${textOf(group)}/${textOf(filter)}`
+    return `chose ${textOf(names)}, a member of $share/${textOf(group)}/${textOf(filter)}`
   if (clients === 0) return 'matched no subscriber here'
-  const named = textOf(names)
-  const isCut = named.split(', ').length < Number(clients)
-  return `delivered to ${textOf(clients)} ${clients === 1 ? 'client' : 'clients'}: ${named}${isCut ? ' …' : ''}`
+  const matched = `matched ${counted(Number(clients), 'subscriber')}`
+  if (names !== undefined)
+    return `${matched} (${textOf(names)}); this node’s release does not report outcomes`
+  const { traceRecipientsMax } = limits
+  return Number(clients) > traceRecipientsMax
+    ? `${matched}; ${traceRecipientsMax} are shown, and --client shows any other`
+    : matched
+}
+
+function outcomeText(attributes: TraceSpanView['attributes']): string {
+  const queue = attributes['grapevine.queue']
+  const recipient =
+    queue === undefined
+      ? printableName(textOf(attributes['grapevine.recipient']))
+      : `the queue ${textOf(queue)}`
+  switch (attributes['grapevine.outcome']) {
+    case 'sent':
+      return `sent to ${recipient} at QoS ${textOf(attributes['grapevine.qos'])}`
+    case 'acknowledged':
+      return `acknowledged by ${recipient}`
+    case 'queued':
+      return `queued for ${recipient}`
+    default:
+      return `not delivered to ${recipient}: ${textOf(attributes['grapevine.detail'])}`
+  }
 }

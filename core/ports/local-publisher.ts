@@ -7,6 +7,8 @@ export interface Refusal {
   readonly detail: string
   /** True if one of the operator's rules or hooks refused the message. */
   readonly isPolicy?: true
+  /** The name of the rule that refused the message. */
+  readonly rule?: string
   /** True if the broker could not process the message. Unlike a denial, that may change; unlike a limit, it need not. */
   readonly isFailure?: true
 }

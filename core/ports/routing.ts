@@ -1,6 +1,7 @@
 import type { ClientId, Incarnation, NodeId } from '../ids.ts'
 import type { MessageId, Publication } from '../publication.ts'
 import type { QoS } from '../qos.ts'
+import type { TraceSource } from './tracing.ts'
 import type { BacklogEntry, Eligibility } from '../shared-members.ts'
 import type { RemoteNodeInterest } from './remote-node-interest.ts'
 import type { StatusOrder } from './retained.ts'
@@ -313,6 +314,8 @@ export interface Acceptance {
   sendAfter?: number
   /** Rejects a publish to a full or unknown queue, before `settle`. Set only if the topic is a queue's and the publisher can be told. */
   readonly refuse?: ((why: 'full' | 'unknown') => void) | undefined
+  /** Set once the publication has been refused. */
+  readonly refusal?: { readonly detail: string } | undefined
   /** Called after the acknowledgement has been written, if it ever is. */
   afterwards?: (() => void) | undefined
   /** Called when a destination peer's queue is full. Stop reading from the publisher until `PeerForwarder.onWritable`. */
@@ -446,6 +449,7 @@ export interface LocalRouting {
   /** Call before a new subscription is journaled, so that it gets no earlier forward that is resent after a crash (PROTOCOL 6.2). */
   noteSubscription(): void
   readonly wills: StatusOrder
+  readonly point: TraceSource
   /**
    * Registers a shared-subscription member that is migrating away. Until `memberGone`, if its group has no other local member, it can still
    * receive the messages that peers forward to all groups here, as they do while they do not know this node's interest.

@@ -1,4 +1,5 @@
 /** Rules check and change each message on the node that receives it. docs/use/RULES.md describes them. */
+import type { PublishStop } from '../delivery-outcome.ts'
 import type { FileHistory } from '../file-history.ts'
 import type { Publication } from '../publication.ts'
 import type { QoS } from '../qos.ts'
@@ -34,6 +35,8 @@ export interface RuleOutput {
   readonly message: Publication | undefined
   /** To be published after `message`, without passing the rules. */
   readonly copies: readonly Publication[]
+  /** The name of the rule that dropped the message. */
+  readonly droppedBy?: string | undefined
 }
 
 export interface RuleCounters {
@@ -80,6 +83,8 @@ export interface DryRun {
 export interface RuleExplanation {
   /** The topic after the rewrites that depend on nothing else. */
   readonly routedTopic: string
+  /** Set if a rule stops every message on the topic. */
+  readonly stopped?: PublishStop | undefined
   readonly rules: readonly {
     readonly name: string
     readonly action: string

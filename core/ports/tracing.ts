@@ -1,4 +1,7 @@
-import type { NodeId } from '../ids.ts'
+import type { DeliveryOutcome, PublishStop } from '../delivery-outcome.ts'
+import type { ClientId, NodeId } from '../ids.ts'
+import type { Publication } from '../publication.ts'
+import type { QoS } from '../qos.ts'
 
 /** W3C Trace Context identifiers: 32 and 16 lower-case hexadecimal digits. */
 export interface TraceContext {
@@ -17,11 +20,12 @@ export interface SpanEvent {
 
 /**
  * An OpenTelemetry span for a publication on one node. `publish` is on the ingress node, with a child `forward` for each forward made
- * when the publication is first routed; retries have none. A `forward` may have a child `receive` on the destination node.
+ * when the publication is first routed; retries have none. A `forward` may have a child `receive` on the destination node. Each
+ * outcome for a recipient is a `deliver` span without duration, below `publish` or `receive` if the trace has seen that on the same node.
  */
 export interface FinishedSpan extends TraceContext {
   readonly parentSpanId: string | undefined
-  readonly name: 'publish' | 'forward' | 'receive'
+  readonly name: 'publish' | 'forward' | 'receive' | 'deliver'
   readonly nodeId: NodeId
   /** Like `endMs`, by the node's wall clock in fractional ms. */
   readonly startMs: number
@@ -39,8 +43,10 @@ export interface SpanExporter {
 }
 
 export interface TraceRequest {
-  /** A valid, non-shared topic filter. */
-  readonly filter: string
+  /** A valid, non-shared topic filter. If absent, every topic matches, and `clientId` is set. */
+  readonly filter?: string | undefined
+  /** Limits the trace to the messages that this client publishes or should receive. */
+  readonly clientId?: ClientId | undefined
   /** Duration of the trace; greater than 0. */
   readonly seconds: number
   /** Maximum number of publications to trace per ingress node, ≥ 1. */
@@ -55,6 +61,10 @@ export interface TracePage {
   readonly isOver: boolean
   /** Number of spans dropped because there were too many. */
   readonly dropped: number
+  /** The members that had no link when the trace started. */
+  readonly unresponsive: readonly NodeId[]
+  /** The members of an older release, which report no outcomes and take no part in the trace of a client. */
+  readonly outdated: readonly NodeId[]
 }
 
 /** Traces live publications through the cluster for a limited time. */
@@ -65,4 +75,25 @@ export interface TraceControl {
   read(name: string, from: number): TracePage | undefined
   /** Stops the trace here and, best effort, on peers, and discards its spans. Returns false unless it exists and was started here. */
   stop(name: string): boolean
+}
+
+export type TracedMessage = Pick<Publication, 'topic' | 'qos' | 'publisher' | 'id'>
+
+/** Learns what happens to messages before they are routed. The calls are synchronous, and must not keep a payload. */
+export interface PublishObserver {
+  stopped(message: Publication, stop: PublishStop): void
+  /** The hook, the rules or a delay have put `result` in the place of `original`. */
+  replaced(original: Publication, result: Publication): void
+  /** A rule publishes `copy` in addition to `original`. */
+  copied(original: Publication, copy: Publication): void
+}
+
+export interface MessageTracer extends PublishObserver {
+  /** Records an outcome for one recipient, if a trace shows it. `qos` is that of the delivery. */
+  delivery(recipient: ClientId, message: TracedMessage, outcome: DeliveryOutcome, qos?: QoS): void
+}
+
+export interface TraceSource {
+  /** Set only while a trace runs on this node. */
+  readonly tracer: MessageTracer | undefined
 }

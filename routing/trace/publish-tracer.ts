@@ -1,43 +1,48 @@
 /**
- * Traces publications whose topics match a filter: starts the trace on all nodes, records this node's spans, and
+ * Traces the publications of a topic filter or a client: starts the trace on all nodes, records this node's spans, and
  * collects all spans on the node that received the request.
  *
  * Tracing does not affect routing or acknowledgement. The number of traces, their duration, publications per node and
  * stored spans are all bounded. Invariant: `TracePoint.tracer` is set exactly while some trace is in the phase
  * `taking` on this node.
  */
-import type { NodeId } from '../../core/ids.ts'
+import type { DeliveryOutcome, PublishStop } from '../../core/delivery-outcome.ts'
+import type { ClientId, NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { Random } from '../../core/ports/random.ts'
-import type { Acceptance, SharedTarget } from '../../core/ports/routing.ts'
+import type { Acceptance, LocalMatch, SharedTarget } from '../../core/ports/routing.ts'
 import type {
   FinishedSpan,
+  MessageTracer,
   SpanExporter,
   TraceContext,
   TraceControl,
+  TracedMessage,
   TracePage,
   TraceRequest,
 } from '../../core/ports/tracing.ts'
 import type { Publication } from '../../core/publication.ts'
-import { topicMatches } from '../../core/topic.ts'
+import type { QoS } from '../../core/qos.ts'
 import { traceContextOf } from '../wire/forward-codec.ts'
 import { OpenSpan, type SpanStart } from './open-span.ts'
 import { decodeTrace, encodeTrace, type TraceMessage } from '../wire/trace-codec.ts'
+import { skippedSubscribers, type SubscriptionSource } from './skipped-subscribers.ts'
+import { deliveryAttributes, MESSAGE_ID, messageAttributes, publishAttributes } from './span-attributes.ts'
+import { messageKeyOf, TraceSelection } from './trace-selection.ts'
 import { TracedPublication } from './traced-publication.ts'
 
 /** How long to wait for remote spans after a trace reaches its time limit. */
 const GATHERING_MS = 1000
 /** How long a finished trace can still be read. */
 const READABLE_MS = 60_000
-const TOPIC_SHOWN_MAX = 256
 
 export interface TracerComponents {
   readonly nodeId: NodeId
   readonly clock: Clock
   readonly random: Random
-  readonly transport: Pick<PeerTransport, 'send'>
+  readonly transport: Pick<PeerTransport, 'send' | 'isUp' | 'capabilities'>
   /** The node's `TracePoint`. */
   readonly point: { tracer: PublishTracer | undefined; current: TracedPublication | undefined }
   /** Returns the cluster's members, excluding this node. */
@@ -45,28 +50,32 @@ export interface TracerComponents {
   readonly exporter: SpanExporter | undefined
 }
 
-interface Trace {
+interface Trace extends Pick<TracePage, 'unresponsive' | 'outdated'> {
   readonly name: string
-  readonly filter: string
+  readonly selection: TraceSelection
   /** The node that collects the spans; undefined if it is this node. */
   readonly collector: NodeId | undefined
-  /** Number of publications that may still be sampled on this node. */
-  left: number
   /** `taking` samples publications, `gathering` waits for remote spans, and `over` is final. */
   phase: 'taking' | 'gathering' | 'over'
   readonly spans: FinishedSpan[]
   dropped: number
+  /** On the collector: the trace id of each message with a `deliver` span, by message id. */
+  readonly traceIds: Map<string, string>
+  /** On other nodes: the number of spans for the collector so far. */
+  sentCount: number
   readonly open: Set<OpenSpan>
   timer: Timer
 }
 
-export class PublishTracer implements TraceControl {
+export class PublishTracer implements TraceControl, MessageTracer {
   readonly #components: TracerComponents
   readonly #traces = new Map<string, Trace>()
   /** Spans of forwards that have not been sent yet, by span id. */
   readonly #unsent = new Map<string, OpenSpan>()
   /** By sending node: spans of received QoS ≥ 1 forwards that wait for `accepted`, in order of arrival. */
   readonly #received = new Map<NodeId, { readonly sequence: number; readonly span: OpenSpan }[]>()
+  /** The messages that the hook or the rules have made, each with the one that its publisher sent. */
+  readonly #originals = new WeakMap<Publication, TracedMessage>()
   #wallOffsetMs = 0
 
   constructor(components: TracerComponents) {
@@ -76,7 +85,11 @@ export class PublishTracer implements TraceControl {
   start(request: TraceRequest): string | undefined {
     const name = this.#id(8)
     if (!this.#begin(name, request, undefined)) return undefined
-    this.#send(this.#components.members(), { type: 'start', name, ...request })
+    // An older member would ignore the client id, and trace every client.
+    const members = this.#components
+      .members()
+      .filter(nodeId => request.clientId === undefined || this.#isCurrent(nodeId))
+    this.#send(members, { type: 'start', name, ...request })
     return name
   }
 
@@ -84,7 +97,8 @@ export class PublishTracer implements TraceControl {
     const trace = this.#traces.get(name)
     if (trace === undefined || trace.collector !== undefined) return undefined
     const spans = trace.spans.slice(from)
-    return { spans, next: from + spans.length, isOver: trace.phase === 'over', dropped: trace.dropped }
+    const { phase, dropped, unresponsive, outdated } = trace
+    return { spans, next: from + spans.length, isOver: phase === 'over', dropped, unresponsive, outdated }
   }
 
   stop(name: string): boolean {
@@ -102,29 +116,77 @@ export class PublishTracer implements TraceControl {
 
   /** Starts the span of a publication published on this node. Returns undefined if no trace samples it. */
   begin(publication: Publication, acceptance: Acceptance | undefined): TracedPublication | undefined {
-    const { topic, publisher, qos, payload } = publication
-    const traces = this.#matching(topic).filter(({ left }) => left > 0)
+    const sent = this.#originals.get(publication) ?? publication
+    const traces = this.#running().filter(({ selection }) =>
+      selection.takesPublished(publication.topic, sent),
+    )
     if (traces.length === 0) return undefined
-    for (const trace of traces) trace.left--
-    const traced = this.#traced(traces, {
+    const traced = this.#traced(publication, traces, {
       name: 'publish',
       context: { traceId: this.#id(16), spanId: this.#id(8) },
       parentSpanId: undefined,
-      attributes: {
-        ...describe(topic, qos),
-        'messaging.client.id': publisher,
-        'messaging.message.body.size': payload.length,
-      },
+      attributes: publishAttributes(publication, sent),
     })
     if (acceptance !== undefined) {
       const before = acceptance.afterwards
       acceptance.afterwards = () => {
         before?.()
-        traced.span.event('acknowledged')
+        const { refusal } = acceptance
+        if (refusal === undefined) traced.span.event('acknowledged')
+        else traced.span.event('stopped', { reason: 'refused', detail: refusal.detail })
         traced.span.end()
       }
     }
     return traced
+  }
+
+  stopped(message: Publication, stop: PublishStop): void {
+    const span = this.begin(message, undefined)?.span
+    span?.event('stopped', { ...stop })
+    span?.end()
+  }
+
+  replaced(original: Publication, result: Publication): void {
+    const { topic, qos, publisher } = this.#originals.get(original) ?? original
+    this.#originals.set(result, { topic, qos, publisher })
+  }
+
+  copied(original: Publication, copy: Publication): void {
+    this.replaced(original, copy)
+  }
+
+  /** Call before a publication is given to `matches`, its ordinary subscribers on this node. */
+  matched(publication: Publication, matches: readonly LocalMatch[], index: SubscriptionSource): void {
+    const current = this.#currentFor(publication)
+    const mayFollow = this.#running().some(({ selection }) => selection.mayFollow(publication.topic))
+    if (current === undefined && !mayFollow) return
+    const skipped = skippedSubscribers(publication, matches, index)
+    const clients = matches.filter(({ subscriber }) => !skipped.has(subscriber)).length + skipped.size
+    current?.span.event('matched', { clients })
+    for (const [{ clientId }, reason] of skipped) this.delivery(clientId, publication, reason)
+  }
+
+  delivery(recipient: ClientId, message: TracedMessage, outcome: DeliveryOutcome, qos?: QoS): void {
+    const current = this.#currentFor(message)
+    for (const selection of current?.selections ?? []) selection.follow(message, current!.span.context)
+    // An acknowledgement alone would show a message that was sent before the trace.
+    if (outcome !== 'acknowledged')
+      for (const { selection } of this.#running())
+        selection.followFromDelivery(message, recipient, () => this.#id(16))
+    const byParent = Map.groupBy(this.#running(), ({ selection }) => selection.parentOf(message, recipient))
+    for (const [parent, traces] of byParent) {
+      if (parent === undefined) continue
+      const context = { traceId: parent.traceId, spanId: this.#id(8) }
+      const attributes = deliveryAttributes(message, recipient, outcome, qos)
+      this.#open(traces, { name: 'deliver', context, parentSpanId: parent.spanId, attributes }).end()
+    }
+  }
+
+  /** Returns the publication that is being routed, unless its delivery has made a session send or drop this other message. */
+  #currentFor(message: TracedMessage): TracedPublication | undefined {
+    const { current } = this.#components.point
+    if (current === undefined || messageKeyOf(current.publication) !== messageKeyOf(message)) return undefined
+    return message.id !== undefined || message.topic === current.publication.topic ? current : undefined
   }
 
   /** Starts the span of a received forward; at QoS ≥ 1, `accepted` ends it. Returns undefined if no trace matches. */
@@ -132,15 +194,17 @@ export class PublishTracer implements TraceControl {
     context: TraceContext,
     from: NodeId,
     sequence: number,
-    { topic, qos }: Publication,
+    publication: Publication,
   ): TracedPublication | undefined {
-    const traces = this.#matching(topic)
+    const traces = this.#running().filter(({ selection }) =>
+      selection.takesForward(publication.topic, context.traceId),
+    )
     if (traces.length === 0) return undefined
-    const traced = this.#traced(traces, {
+    const traced = this.#traced(publication, traces, {
       name: 'receive',
       context: { traceId: context.traceId, spanId: this.#id(8) },
       parentSpanId: context.spanId,
-      attributes: { ...describe(topic, qos), 'grapevine.peer': from },
+      attributes: { ...messageAttributes(publication), 'grapevine.peer': from },
     })
     if (sequence > 0) {
       this.#received.getOrInsert(from, []).push({ sequence, span: traced.span })
@@ -190,26 +254,31 @@ export class PublishTracer implements TraceControl {
       if (trace === undefined) this.#begin(message.name, message, from)
     } else if (message.type === 'stop') {
       if (trace?.collector === from) this.#remove(trace)
+    } else if (message.type === 'follow') {
+      trace?.selection.announce(message.traceId)
     } else if (trace !== undefined && trace.collector === undefined) {
       keep(trace, { ...message.span, nodeId: from })
     }
     return true
   }
 
-  #begin(name: string, { filter, seconds, count }: TraceRequest, collector: NodeId | undefined): boolean {
+  #begin(name: string, request: TraceRequest, collector: NodeId | undefined): boolean {
     if (this.#traces.size >= limits.tracesMax) return false
-    const { clock, point } = this.#components
+    const { clock, point, transport, members } = this.#components
     this.#wallOffsetMs = clock.wallNow() - clock.now()
     const trace: Trace = {
       name,
-      filter,
+      selection: new TraceSelection(request),
       collector,
-      left: count,
+      unresponsive: members().filter(nodeId => !transport.isUp(nodeId)),
+      outdated: members().filter(nodeId => transport.isUp(nodeId) && !this.#isCurrent(nodeId)),
       phase: 'taking',
       spans: [],
       dropped: 0,
+      traceIds: new Map(),
+      sentCount: 0,
       open: new Set(),
-      timer: clock.schedule(seconds * 1000, () => this.#onTimeUp(trace)),
+      timer: clock.schedule(request.seconds * 1000, () => this.#onTimeUp(trace)),
     }
     this.#traces.set(name, trace)
     point.tracer = this
@@ -243,22 +312,31 @@ export class PublishTracer implements TraceControl {
   }
 
   #updatePoint(): void {
-    const isTaking = [...this.#traces.values()].some(({ phase }) => phase === 'taking')
-    if (isTaking) return
+    if (this.#running().length > 0) return
     this.#components.point.tracer = undefined
     this.#unsent.clear()
     this.#received.clear()
   }
 
-  #matching(topic: string): Trace[] {
-    return [...this.#traces.values()].filter(
-      ({ phase, filter }) => phase === 'taking' && topicMatches(filter, topic),
-    )
+  #running(): Trace[] {
+    return [...this.#traces.values()].filter(({ phase }) => phase === 'taking')
   }
 
-  #traced(traces: readonly Trace[], start: Omit<SpanStart, 'nodeId'>): TracedPublication {
+  #isCurrent(nodeId: NodeId): boolean {
+    return this.#components.transport.capabilities.supports(nodeId, 'tracedOutcomes')
+  }
+
+  #traced(
+    publication: Publication,
+    traces: readonly Trace[],
+    start: Omit<SpanStart, 'nodeId'>,
+  ): TracedPublication {
     const { traceId, spanId } = start.context
     const newForward = (nodeId: NodeId, target: SharedTarget | undefined): OpenSpan => {
+      for (const { name, selection } of traces) {
+        if (selection.isEvidentFrom(publication.topic) || !this.#isCurrent(nodeId)) continue
+        this.#send([nodeId], { type: 'follow', name, traceId })
+      }
       const context = { traceId, spanId: this.#id(8) }
       const group =
         target === undefined ? {} : { 'grapevine.group': target.group, 'grapevine.filter': target.filter }
@@ -267,7 +345,8 @@ export class PublishTracer implements TraceControl {
       this.#unsent.set(context.spanId, span)
       return span
     }
-    return new TracedPublication(this.#open(traces, start), newForward)
+    const selections = traces.map(({ selection }) => selection)
+    return new TracedPublication(publication, this.#open(traces, start), selections, newForward)
   }
 
   #open(traces: readonly Trace[], start: Omit<SpanStart, 'nodeId'>): OpenSpan {
@@ -288,6 +367,10 @@ export class PublishTracer implements TraceControl {
   /** Passes a finished span to the trace's collector. */
   #deliver(trace: Trace, finished: FinishedSpan): void {
     if (trace.collector === undefined) return keep(trace, finished)
+    // An older collector would close the link at an unknown kind of span.
+    if (finished.name === 'deliver' && !this.#isCurrent(trace.collector)) return
+    // The span after the limit tells the collector that some are missing.
+    if (trace.sentCount++ > limits.traceSpansMax) return
     const { nodeId: _, ...span } = finished
     this.#send([trace.collector], { type: 'span', name: trace.name, span })
   }
@@ -305,14 +388,12 @@ export class PublishTracer implements TraceControl {
 }
 
 function keep(trace: Trace, span: FinishedSpan): void {
-  if (trace.spans.length < limits.traceSpansMax) trace.spans.push(span)
-  else trace.dropped++
-}
-
-function describe(topic: string, qos: number) {
-  return {
-    'messaging.system': 'mqtt',
-    'messaging.destination.name': topic.slice(0, TOPIC_SHOWN_MAX),
-    'messaging.mqtt.qos': qos,
+  if (trace.spans.length >= limits.traceSpansMax) {
+    trace.dropped++
+    return
   }
+  // After a session has migrated, its new node knows a queued message only by its id.
+  const id = span.attributes[MESSAGE_ID]
+  const known = id === undefined ? span.traceId : trace.traceIds.getOrInsert(String(id), span.traceId)
+  trace.spans.push(span.parentSpanId === undefined ? { ...span, traceId: known } : span)
 }

@@ -1,9 +1,10 @@
 import type { NodeId } from '../../core/ids.ts'
-import { limits } from '../../core/limits.ts'
-import type { Acceptance, HoldFilters, LocalMatch, SharedTarget } from '../../core/ports/routing.ts'
+import type { Acceptance, HoldFilters, SharedTarget } from '../../core/ports/routing.ts'
 import type { Publication } from '../../core/publication.ts'
 import { encodePublish } from '../wire/forward-codec.ts'
 import type { OpenSpan } from './open-span.ts'
+import { cut } from './span-attributes.ts'
+import type { TraceSelection } from './trace-selection.ts'
 
 /** The frame and acceptance to use for forwarding a traced publication; both are tied to the forward's span. */
 export interface TracedForward {
@@ -13,31 +14,31 @@ export interface TracedForward {
   done(isSent: boolean): void
 }
 
+type NewForward = (nodeId: NodeId, target: SharedTarget | undefined) => OpenSpan
+
 /** A traced publication on one node: its ingress node, or a node that it was forwarded to. */
 export class TracedPublication {
+  readonly publication: Publication
   readonly span: OpenSpan
-  readonly #newForward: (nodeId: NodeId, target: SharedTarget | undefined) => OpenSpan
+  /** The traces that have taken the publication. */
+  readonly selections: readonly TraceSelection[]
+  readonly #newForward: NewForward
 
-  constructor(span: OpenSpan, newForward: (nodeId: NodeId, target: SharedTarget | undefined) => OpenSpan) {
+  constructor(
+    publication: Publication,
+    span: OpenSpan,
+    selections: readonly TraceSelection[],
+    newForward: NewForward,
+  ) {
+    this.publication = publication
     this.span = span
+    this.selections = selections
     this.#newForward = newForward
   }
 
-  /** Records delivery to the matching subscribers, excluding the publisher's own No Local subscription. */
-  delivered(matches: readonly LocalMatch[], publisher: string): void {
-    const names: string[] = []
-    let clients = 0
-    for (const { subscriber, noLocal } of matches) {
-      if (noLocal && publisher !== '' && subscriber.clientId === publisher) continue
-      clients++
-      if (names.length < limits.traceClientsMax) names.push(subscriber.clientId)
-    }
-    this.span.event('delivered', { clients, names: names.join(', ') })
-  }
-
-  /** Records delivery to one member of a shared subscription. */
-  deliveredToMember(clientId: string, { group, filter }: SharedTarget): void {
-    this.span.event('delivered', { clients: 1, names: clientId, group, filter })
+  /** Records the choice of a shared subscription's member. */
+  matchedMember(clientId: string, { group, filter }: SharedTarget): void {
+    this.span.event('matched', { clients: 1, names: cut(clientId), group: cut(group), filter: cut(filter) })
   }
 
   /** Starts the span of a forward to a node. The frame is encoded per node, because it carries that span's id. */

@@ -15,23 +15,26 @@ import { frameKind } from './forward-codec.ts'
 export type TraceMessage =
   | ({ readonly type: 'start'; readonly name: string } & TraceRequest)
   | { readonly type: 'stop'; readonly name: string }
+  | { readonly type: 'follow'; readonly name: string; readonly traceId: string }
   | { readonly type: 'span'; readonly name: string; readonly span: Omit<FinishedSpan, 'nodeId'> }
 
 const LEVELS_MAX = 65_535
 
 const isId = where(isString, id => /^[0-9a-f]{16}$/.test(id))
+const isTraceId = where(isString, id => /^[0-9a-f]{32}$/.test(id))
 
 const requestShape = {
-  filter: where(isString, filter => topicFilterFault(filter, LEVELS_MAX) === undefined),
+  filter: optional(where(isString, filter => topicFilterFault(filter, LEVELS_MAX) === undefined)),
+  clientId: optional(isString),
   seconds: where(isFiniteNumber, seconds => seconds > 0 && seconds <= limits.traceSecondsMax),
   count: where(isInteger, count => count >= 1 && count <= limits.traceCountMax),
 }
 
 const spanShape = {
-  traceId: where(isString, id => /^[0-9a-f]{32}$/.test(id)),
+  traceId: isTraceId,
   spanId: isId,
   parentSpanId: optional(isId),
-  name: oneOf('publish', 'forward', 'receive'),
+  name: oneOf('publish', 'forward', 'receive', 'deliver'),
   startMs: isFiniteNumber,
   endMs: isFiniteNumber,
   attributes: areAttributes,
@@ -69,11 +72,14 @@ export function decodeTrace(frame: Uint8Array): TraceMessage | undefined {
     }
     case 'stop':
       return { type: 'stop', name }
+    case 'follow':
+      return isTraceId(message['traceId']) ? { type: 'follow', name, traceId: message['traceId'] } : undefined
     case 'span': {
       const span = requiredFields(message['span'], spanShape)
       if (span === undefined) return undefined
       const events = span.events.map(event => ({
-        name: event.name,
+        // Release 0.7.0 calls a match a delivery, whatever comes of it.
+        name: event.name === 'delivered' ? 'matched' : event.name,
         atMs: event.atMs,
         attributes: event.attributes,
       }))

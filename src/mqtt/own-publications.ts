@@ -83,10 +83,9 @@ export class OwnPublications {
       if (isPublication(verdict)) onPassed(verdict)
       else onStopped(verdict === 'dropped' ? undefined : verdict)
     }
-    const result =
-      ingress.validate(origin, message) ??
-      ingress.hookFor(origin, message.topic)?.call(origin, message) ??
-      message
+    const refusal = ingress.validate(origin, message)
+    if (refusal !== undefined) ingress.reportsFor(origin)?.refused(message, refusal)
+    const result = refusal ?? ingress.hookFor(origin, message.topic)?.call(origin, message) ?? message
     if (result instanceof Promise) void result.then(proceed)
     else proceed(result)
   }

@@ -23,6 +23,7 @@ import { hasReturned, removeForgedMarkers } from './bridges/loop-marker.ts'
 import type { AcknowledgementSlot } from './connection/acknowledgement-queue.ts'
 import { textRefusalOf } from './control-characters.ts'
 import { delayedHook, DelayedIngress, withTopic, type DelayRequest } from './delayed/delayed-ingress.ts'
+import { IngressReports } from './ingress-reports.ts'
 import type { MqttServices } from './mqtt-services.ts'
 import { sources, type PublishOrigin, type PublishSource } from './publish-origin.ts'
 import { refusals, type Refusal } from './publish-refusals.ts'
@@ -30,8 +31,7 @@ import { reason } from './reason-codes.ts'
 import { isObsolete, stampTimeOf } from './retained/late-wills.ts'
 import { SpaceAdmission, type AdmissionServices } from './space-admission.ts'
 import { unsupportedFeatureOf } from './unsupported-prefixes.ts'
-import { packetType } from './wire/packet-types.ts'
-import { property, walkProperties } from './wire/properties.ts'
+import { declaresUtf8 } from './wire/message-properties.ts'
 import { PublishEncoder } from './wire/publish-encoder.ts'
 import { ClientWarning } from './client-warning.ts'
 
@@ -217,7 +217,13 @@ export class PublishIngress {
     if (request !== undefined && 'reasonCode' in request) return undefined
     if (!hook.matches(request?.topic ?? topic)) return undefined
     if (origin.source === sources.hook || !passesPipeline(origin, topic)) return undefined
-    return request === undefined ? hook : delayedHook(hook, request)
+    const called = request === undefined ? hook : delayedHook(hook, request)
+    return this.reportsFor(origin)?.observing(called) ?? called
+  }
+
+  /** Returns undefined unless the origin's messages are observed. The caller of `admit` or `validate` must report a refusal here. */
+  reportsFor(origin: PublishOrigin): IngressReports | undefined {
+    return IngressReports.for(origin, this.#services.router.local.point)
   }
 
   /**
@@ -228,8 +234,11 @@ export class PublishIngress {
     // The subscribers have had this message before it left the cluster.
     if (origin.source.message === 'new' && hasReturned(this.bridgeIds, message)) return undefined
     const output = this.#transform(origin, message)
-    if (output === undefined) return this.#publishFinal(origin, message, slot)
-    return 'reasonCode' in output ? output : this.#publishOutput(origin, message, output, slot)
+    let refusal: Refusal | undefined
+    if (output === undefined) refusal = this.#publishFinal(origin, message, slot)
+    else refusal = 'reasonCode' in output ? output : this.#publishOutput(origin, message, output, slot)
+    if (refusal !== undefined) this.reportsFor(origin)?.refused(message, refusal)
+    return refusal
   }
 
   /** Applies the rules, and puts delayed messages into envelopes. Returns undefined if the message is to be published as it is. */
@@ -253,20 +262,20 @@ export class PublishIngress {
     if (denial !== undefined) return denial
     const target = withTopic(message, request.topic)
     const output = this.rules?.run(origin, target) ?? { message: target, copies: [] }
-    return 'reasonCode' in output
-      ? output
-      : delayed.wrap(origin, request, message, withRefusableMessage(output, message))
+    return 'reasonCode' in output ? output : delayed.wrap(origin, request, message, output)
   }
 
   #publishOutput(
     origin: PublishOrigin,
     original: Publication,
-    { message, copies }: RuleOutput,
+    output: RuleOutput,
     slot: AcknowledgementSlot | undefined,
   ): Refusal | undefined {
+    const { message, copies } = output
     if (slot !== undefined && copies.some(copy => this.#space.refuses(origin, copy))) return refusals.noSpace
     if (copies.some(copy => this.#isRetainRefused(origin.source, copy, slot !== undefined)))
       return refusals.retainedFull
+    this.reportsFor(origin)?.transformed(original, output)
     const isEnvelope = message !== undefined && isEnvelopeTopic(message.topic)
     if (isEnvelope && slot !== undefined && origin.source.queueRefusal !== 'never')
       this.#delayed?.allowRefusal(origin, original.topic, slot)
@@ -442,6 +451,10 @@ export class PublishIngress {
       return refusals.queueTooSmall
     }
     if (queues === undefined || !isQueueFilter(message.topic)) return undefined
+    // The router offers only QoS 1 and 2 messages to a queue, but an operator is told of a missing one at any QoS.
+    const isUnrouted = source === sources.admin && message.qos === 0
+    if (isUnrouted && queues.refusalOfTopic(message.topic) === refusals.queueUnknown)
+      return refusals.queueUnknown
     if (mayRefuse) this.#allowQueueRefusal(source, slot)
     return source.message === 'internal' ? undefined : queues.intercept(origin, message)
   }
@@ -470,20 +483,4 @@ export class PublishIngress {
 
 function passesPipeline({ source }: PublishOrigin, topic: string): boolean {
   return source.skipsPipeline !== true && (topic.charCodeAt(0) !== DOLLAR || topicAckOf(topic) === undefined)
-}
-
-function declaresUtf8({ properties }: Publication): boolean {
-  if (properties === undefined) return false
-  let isDeclared = false
-  walkProperties(properties, 0, properties.length, packetType.publish, (id, bytes, _start, valueStart) => {
-    if (id === property.payloadFormatIndicator) isDeclared = bytes[valueStart] === 1
-  })
-  return isDeclared
-}
-
-/** A full queue can refuse only `message`. If the rules have dropped it, a copy takes its place, so that the publisher is still told. */
-function withRefusableMessage(output: RuleOutput, { id }: Publication): RuleOutput {
-  const first = output.message === undefined ? output.copies.find(({ qos }) => qos > 0) : undefined
-  if (first === undefined) return output
-  return { message: { ...first, id }, copies: output.copies.filter(copy => copy !== first) }
 }

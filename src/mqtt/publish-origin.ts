@@ -3,6 +3,7 @@ import type { HeldPublisher } from '../../core/ports/routing.ts'
 import type { ClientId } from '../../core/ids.ts'
 import type { ClientRights } from '../../core/ports/access-policy.ts'
 import type { StoredIdentity, StoredLogin } from '../../core/ports/storage/session-journal.ts'
+import type { PublishObserver } from '../../core/ports/tracing.ts'
 import type { LateWill } from '../../core/retained/late-will.ts'
 import type { QueueDeliveries } from './session/session-client.ts'
 import type { LoginFacts } from './session/stored-login.ts'
@@ -116,6 +117,8 @@ export interface PublishOrigin extends LoginFacts {
   readonly backpressure?: HeldPublisher | undefined
   /** Set for a will or other message that is published some time after its connection ended. */
   readonly late?: LateWill | undefined
+  /** Set if the publisher wants to know what the hook and the rules do with its message. */
+  readonly observer?: PublishObserver | undefined
   /** The session of a connected client. */
   readonly session?: (Subscriber & { readonly queueDeliveries: QueueDeliveries | undefined }) | undefined
 }

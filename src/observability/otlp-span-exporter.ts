@@ -20,7 +20,12 @@ export interface OtlpOptions {
 const TIMEOUT_MS = 5000
 /** Spans beyond `maxQueueSize` are dropped. */
 const BATCHING = { maxQueueSize: 4096, maxExportBatchSize: 256, scheduledDelayMillis: 1000 }
-const KINDS = { publish: SpanKind.SERVER, forward: SpanKind.PRODUCER, receive: SpanKind.CONSUMER }
+const KINDS = {
+  publish: SpanKind.SERVER,
+  forward: SpanKind.PRODUCER,
+  receive: SpanKind.CONSUMER,
+  deliver: SpanKind.PRODUCER,
+}
 
 /** Exports a node's spans in batches by OTLP/HTTP (JSON). Spans that the collector does not accept in time are lost. */
 export class OtlpSpanExporter implements SpanExporter {

@@ -346,6 +346,14 @@ export class FakeRouting implements RoutingControl {
     return topicFilterFault(filter, 128)
   }
 
+  recipients(query: ExplainQuery): Explanation['local'] {
+    return this.explain(query).local
+  }
+
+  deniesPublisher(): boolean {
+    return false
+  }
+
   explain(query: ExplainQuery): Explanation {
     this.asked.push(query)
     return {
@@ -434,7 +442,7 @@ const publish: FinishedSpan = {
   endMs: 1002.5,
   attributes: { 'messaging.destination.name': 'a/b', 'messaging.mqtt.qos': 1, 'messaging.client.id': 'pub' },
   events: [
-    { name: 'delivered', atMs: 1000.1, attributes: { clients: 2, names: 'one, two' } },
+    { name: 'matched', atMs: 1000.1, attributes: { clients: 2, names: 'one, two' } },
     { name: 'acknowledged', atMs: 1002.5, attributes: {} },
   ],
   isComplete: true,
@@ -479,9 +487,10 @@ export class FakeTracing implements TraceControl {
   }
 
   read(name: string, from: number): TracePage | undefined {
-    if (name === 'x') return { spans: [], next: 0, isOver: true, dropped: 0 }
+    const whole = { dropped: 0, unresponsive: [], outdated: [] }
+    if (name === 'x') return { spans: [], next: 0, isOver: true, ...whole }
     if (name !== 'one' || this.stopped.includes(name)) return undefined
-    return { spans: this.spans.slice(from), next: this.spans.length, isOver: false, dropped: 0 }
+    return { spans: this.spans.slice(from), next: this.spans.length, isOver: false, ...whole }
   }
 
   stop(name: string): boolean {

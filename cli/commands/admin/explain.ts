@@ -1,9 +1,10 @@
-import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
+import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-options.ts'
 import { renderExplanation } from '../../views/explain-view.ts'
 import { UsageError } from '../../errors.ts'
 import { withRemoteGroupMembers } from '../../admin/remote-group-members.ts'
 import { defineCommand, TEXT } from '../../define-command.ts'
 import { printResult } from '../../io.ts'
+import { limits } from '../../../core/limits.ts'
 import { routingOps } from '../../../src/schemas/admin/routing.ts'
 
 /** Maximum length of percent-encoded query values. It keeps a request below Node.js's limit of 16 KiB for HTTP headers. */
@@ -26,8 +27,9 @@ export const explainCommand = defineCommand({
       .option('publisher', {
         ...TEXT,
         default: '',
-        describe: 'client id of the publisher, for No Local and sticky shared subscriptions',
+        describe: 'client id of the publisher, for its ACL, No Local and sticky shared subscriptions',
       })
+      .option('bytes', { ...TEXT, describe: 'size of the payload, for the limits of clients and queues' })
       .option('qos', {
         ...TEXT,
         default: '1' as const,
@@ -39,7 +41,9 @@ export const explainCommand = defineCommand({
     const { topic } = argv
     if (topic === undefined)
       throw new UsageError('a topic is required; example: grapevine explain site/7/temperature')
-    const question = { topic, qos: argv.qos, publisher: argv.publisher }
+    const bytes =
+      argv.bytes === undefined ? undefined : wholeNumber('bytes', argv.bytes, 0, limits.packetBytesMax)
+    const question = { topic, qos: argv.qos, publisher: argv.publisher, bytes }
     if (isTooLongForQuery(question.topic + question.publisher)) {
       throw new UsageError('the topic is too long for the admin API')
     }

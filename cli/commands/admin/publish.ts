@@ -1,11 +1,11 @@
 import { buffer } from 'node:stream/consumers'
 import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-options.ts'
 import { say, UsageError } from '../../errors.ts'
-import { printableName } from '../../views/table.ts'
+import { printable, printableName } from '../../views/table.ts'
 import { defineCommand, TEXT, toggle } from '../../define-command.ts'
 import { io, printResult } from '../../io.ts'
 import type { QoS } from '../../../core/qos.ts'
-import { messageOps } from '../../../src/schemas/admin/messages.ts'
+import { messageOps, type PublishedView } from '../../../src/schemas/admin/messages.ts'
 
 export const publishCommand = defineCommand({
   command: 'publish [topic] [message]',
@@ -30,6 +30,12 @@ export const publishCommand = defineCommand({
     const encoded = { payload: payload.toString('base64'), encoding: 'base64' } as const
     const answer = await adminClient(argv).call(messageOps.publish, { topic, qos, retain, ...encoded })
     if (!answer.accepted) say('a node is lagging and will receive the message later')
-    printResult(argv, answer, () => `published to ${printableName(topic)}`)
+    printResult(argv, answer, renderOutcome)
   },
 })
+
+function renderOutcome({ topic, routedTopic, dropped }: PublishedView): string {
+  if (dropped !== undefined) return `not published to ${printableName(topic)}: ${printable(dropped)}`
+  const rewrite = routedTopic === undefined ? '' : `, rewritten from ${printableName(topic)}`
+  return `published to ${printableName(routedTopic ?? topic)}${rewrite}`
+}

@@ -45,6 +45,16 @@ export function messagesPage(main) {
   }
 }
 
+/** @param {PublishedView} published */
+function publishOutcome({ topic, routedTopic, accepted, dropped }) {
+  if (dropped !== undefined) return ['Not published to ', untrusted(topic), `: ${dropped}.`]
+  return [
+    accepted ? 'Published to ' : 'Published, but a lagging node will receive it later: ',
+    untrusted(routedTopic ?? topic),
+    ...(routedTopic === undefined ? [] : [', rewritten from ', untrusted(topic)]),
+  ]
+}
+
 function publishForm() {
   const topic = element('input', { required: true, autocomplete: 'off' })
   const payload = element('textarea', { rows: 3 })
@@ -61,11 +71,8 @@ function publishForm() {
       retain: retain.checked,
     }
     /** @type {PublishedView} */
-    const { accepted } = await ask('api/v1/publish', { method: 'POST', body })
-    outcome.replaceChildren(
-      accepted ? 'Published to ' : 'Published, but a lagging node will receive it later: ',
-      untrusted(body.topic),
-    )
+    const published = await ask('api/v1/publish', { method: 'POST', body })
+    outcome.replaceChildren(...publishOutcome(published))
   }
 
   return element(

@@ -5,7 +5,7 @@ import type { AdminApi, NodePorts } from '../admin-api.ts'
 import { checkTopic, refuse, type Refusal } from '../admin-error.ts'
 import { refusePage } from '../cluster-listing.ts'
 import { deleteRetained } from '../retained-deletion.ts'
-import type { PublishOutcome } from '../../schemas/admin/message-control.ts'
+import type { PublishChanges, PublishOutcome } from '../../schemas/admin/message-control.ts'
 
 const REFUSALS: Record<Exclude<PublishOutcome, 'accepted' | 'under-way' | object>, Refusal> = {
   'not-serving': [
@@ -33,7 +33,9 @@ export function addMessageRoutes(api: AdminApi, { routing, messages }: NodePorts
       if (encoding === 'base64' && !BASE64.test(payload))
         refuse('BAD_REQUEST', 'the payload is not valid base64')
       const bytes = Buffer.from(payload, encoding === 'base64' ? 'base64' : 'utf8')
-      return published(message.topic, await messages.publish({ ...message, payload: bytes }, false), reply)
+      const changes: PublishChanges = {}
+      const outcome = await messages.publish({ ...message, payload: bytes }, false, changes)
+      return { ...published(message.topic, outcome, reply), ...changes }
     },
     listRetained(query) {
       checkTopic('filter', routing.filterFault(query.filter))

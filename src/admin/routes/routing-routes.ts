@@ -1,30 +1,73 @@
+import type { PublishStop } from '../../../core/delivery-outcome.ts'
 import type { QoS } from '../../../core/qos.ts'
-import { queueBase, queueNameOf, queuePrefix, routedFilters } from '../../../core/queues/queue-names.ts'
+import {
+  isQueueFilter,
+  queueBase,
+  queueNameOf,
+  queuePrefix,
+  routedFilters,
+} from '../../../core/queues/queue-names.ts'
 import { isPartitionRoute } from '../../../core/queues/queue-partitions.ts'
 import { topicMatches } from '../../../core/topic.ts'
-import type { Explanation } from '../../schemas/admin/routing-control.ts'
-import { routingOps } from '../../schemas/admin/routing.ts'
+import type { ParsedInputOf } from '../../schemas/admin/operation.ts'
+import type { ExplainQuery, Explanation, LocalRecipient } from '../../schemas/admin/routing-control.ts'
+import { mergeRecipients, routingOps } from '../../schemas/admin/routing.ts'
 import type { AdminApi, NodePorts } from '../admin-api.ts'
 import { checkTopic } from '../admin-error.ts'
 
+const DENIED: PublishStop = {
+  reason: 'denied',
+  detail: 'the ACL does not let the publisher write to the topic',
+}
+const NO_QUEUE: PublishStop = { reason: 'refused', detail: 'the queue does not exist' }
+
 export function addRoutingRoutes(api: AdminApi, { routing, queues, rules }: NodePorts): void {
   api.serve(routingOps, {
-    explain({ topic: published, qos, publisher }) {
-      checkTopic('topic', routing.topicFault(published))
-      const pipeline = rules?.explain(published)
-      const topic = pipeline?.routedTopic ?? published
+    async explain(query, { ask }) {
+      checkTopic('topic', routing.topicFault(query.topic))
+      const pipeline = rules?.explain(query.topic)
+      const topic = pipeline?.routedTopic ?? query.topic
       const matching = queues.declared().flatMap(({ name, connector, filters }) => {
         const filter = [...routedFilters({ name, filters }), `${queuePrefix(queueBase(name))}#`].find(one =>
           topicMatches(one, topic),
         )
         return filter === undefined ? [] : [{ name, type: connector?.type, filter }]
       })
+      const here = routing.explain(questionOf(query, topic))
+      const { views, unresponsive, outdated } = await ask(routingOps.recipientsHere, {
+        ...query,
+        except: api.nodeId,
+      })
+      const remote = mergeRecipients(views, unresponsive)
+      let stopped = remote.publisherDenied ? DENIED : pipeline?.stopped
+      if (isQueueFilter(topic) && matching.length === 0) stopped ??= NO_QUEUE
       return {
-        ...withoutQueueSessions(routing.explain({ topic, qos: Number(qos) as QoS, publisher })),
+        ...here,
         ...pipeline,
-        topic: published,
+        topic: query.topic,
+        stopped,
+        local: unlessStopped(withoutQueueSessions(here.local), stopped),
+        remote: unlessStopped(remote, stopped),
+        groups: withoutPartitionRoutes(here.groups),
         queues: matching.filter(({ type }) => type === undefined),
         connectors: matching.flatMap(({ type, ...one }) => (type === undefined ? [] : { type, ...one })),
+        unresponsive,
+        outdated,
+      }
+    },
+    recipientsHere({ except, ...query }) {
+      checkTopic('topic', routing.topicFault(query.topic))
+      const topic = rules?.explain(query.topic).routedTopic ?? query.topic
+      const { nodeId } = api
+      const { clients, total } =
+        except === nodeId
+          ? { clients: [], total: 0 }
+          : withoutQueueSessions(routing.recipients(questionOf(query, topic)))
+      return {
+        total,
+        clients: clients.map(client => ({ ...client, nodeId })),
+        publisherDenied: routing.deniesPublisher(questionOf(query, query.topic)),
+        unresponsive: [],
       }
     },
     routes: query => routing.routes(query),
@@ -35,13 +78,28 @@ export function addRoutingRoutes(api: AdminApi, { routing, queues, rules }: Node
   })
 }
 
-/** Removes the sessions and routes that implement queues and connectors, which the response lists by name instead. */
-function withoutQueueSessions({ local, groups, ...explanation }: Explanation): Explanation {
+function questionOf(
+  { qos, ...query }: ParsedInputOf<typeof routingOps.explain>,
+  topic: string,
+): ExplainQuery {
+  return { ...query, topic, qos: Number(qos) as QoS }
+}
+
+/** Removes the sessions that implement queues and connectors, which the response lists by name instead. */
+function withoutQueueSessions(local: Explanation['local']): Explanation['local'] {
   const clients = local.clients.filter(({ clientId }) => queueNameOf(clientId) === undefined)
+  return { clients, total: local.total - (local.clients.length - clients.length) }
+}
+
+function withoutPartitionRoutes(groups: Explanation['groups']): Explanation['groups'] {
   const list = groups.list.filter(({ group }) => !isPartitionRoute(group))
-  return {
-    ...explanation,
-    local: { clients, total: local.total - (local.clients.length - clients.length) },
-    groups: { list, total: groups.total - (groups.list.length - list.length) },
-  }
+  return { list, total: groups.total - (groups.list.length - list.length) }
+}
+
+function unlessStopped<Client extends LocalRecipient>(
+  { clients, total }: { clients: Client[]; total: number },
+  stop: PublishStop | undefined,
+) {
+  const instead = stop && { outcome: 'not-delivered', ...stop }
+  return { total, clients: clients.map((client): Client => ({ ...client, ...instead })) }
 }

@@ -8,7 +8,8 @@ const UNKNOWN = ['TRACE_UNKNOWN', 'this node has no such trace; it may have expi
 export function addTraceRoutes(api: AdminApi, { routing, tracing }: NodePorts): void {
   api.serve(traceOps, {
     start(trace) {
-      checkUnsharedFilter(routing, trace.filter)
+      if (trace.filter !== undefined) checkUnsharedFilter(routing, trace.filter)
+      else if (trace.clientId === undefined) refuse('BAD_REQUEST', 'give filter, clientId or both')
       const name = tracing.start(trace)
       if (name === undefined)
         refuse('TRACES_TOO_MANY', 'too many traces are running; wait until one has ended')

@@ -58,13 +58,14 @@ export class DelayedIngress {
     return { topic: target, dueMs, prefix }
   }
 
-  /** Returns the envelopes for the `output` that the rules made of `input`, all of which are due at the same time. */
+  /** Returns the envelopes for the output that the rules made of `input`, all of which are due at the same time. */
   wrap(
     origin: PublishOrigin,
     { topic, dueMs }: DelayRequest,
     input: Publication,
-    output: RuleOutput,
+    fromRules: RuleOutput,
   ): RuleOutput | Refusal {
+    const output = withRefusableMessage(fromRules, input)
     const sent = beforeHook.get(input) ?? { topic, qos: input.qos, retain: input.retain }
     const name = tenantOfTopic(topic) ?? ''
     const record = this.#services.access.policy.rules?.tenants?.active.get(name)
@@ -85,7 +86,7 @@ export class DelayedIngress {
     const copies = output.copies.flatMap(copy => envelopeOf(copy) ?? [])
     if (copies.length < output.copies.length || (output.message !== undefined && message === undefined))
       return this.refuse(origin, topic, refusals.tooLongToDelay)
-    return { message, copies }
+    return { message, copies, droppedBy: output.droppedBy }
   }
 
   /** Lets the queue, which may be on another node, refuse the envelope that is routed next. */
@@ -140,4 +141,11 @@ export function delayedHook(hook: PublishHook, { topic, prefix }: DelayRequest):
         : withDelay(given, verdict)
     },
   }
+}
+
+/** A full queue can refuse only `message`. If the rules have dropped it, a copy takes its place, so that the publisher is still told. */
+function withRefusableMessage(output: RuleOutput, { id }: Publication): RuleOutput {
+  const first = output.message === undefined ? output.copies.find(({ qos }) => qos > 0) : undefined
+  if (first === undefined) return output
+  return { message: { ...first, id }, copies: output.copies.filter(copy => copy !== first) }
 }

@@ -50,10 +50,11 @@ export function handlePublish(
   const { qos, packetId } = decoder
   const textRefusal = decoder.hasControlCharacter ? refuseText(connection, topic) : undefined
   // Without a reason code in an acknowledgement, only a disconnect tells the client.
-  if (textRefusal !== undefined && (qos === 0 || connection.version < 5)) return malformed(textRefusal.detail)
+  if (textRefusal !== undefined && (qos === 0 || connection.version < 5))
+    return malformed(reportRefusal(connection, topic, textRefusal).detail)
   const refusal = textRefusal ?? refusalOf(connection, topic)
   const payloadBytes = decoder.payloadEnd - decoder.payloadStart
-  if (qos === 0 && refusal === refusals.notUtf8) return refusal
+  if (qos === 0 && refusal === refusals.notUtf8) return reportRefusal(connection, topic, refusal)
   const hook = refusal === refusals.notUtf8 ? undefined : services.ingress.hookFor(connection, topic)
   const hold = qos === 0 ? undefined : (holdOf(connection) ?? connection.link?.hold())
   if (hold !== undefined) return hold
@@ -64,6 +65,7 @@ export function handlePublish(
   // Without a verdict, the message is published as it was sent.
   const verdict = hook === undefined ? denial : hookVerdictOf(connection, hook, topic, denial)
   if (verdict === 'pending' || awaitIndex(connection, topic, verdict)) return 'retry'
+  if (typeof denial === 'object') reportRefusal(connection, topic, denial)
   authorization?.packetHandled()
   connection.backlog?.routes?.memberships.leaveMatching(topic)
   services.stats.publishesReceived++
@@ -91,6 +93,15 @@ export function handlePublish(
   if (!slot.isFull) return 'continue'
   connection.awaitWake()
   return 'pause'
+}
+
+/** Shows a refused packet in running traces, and returns the refusal. */
+function reportRefusal(connection: Connection, topic: string, refusal: Refusal): Refusal {
+  const { decoder, ingress } = connection.services
+  ingress
+    .reportsFor(connection)
+    ?.refused(publicationOf(connection, topic, decoder.payload, undefined), refusal)
+  return refusal
 }
 
 /** Returns undefined if the authorization service allows the message. */

@@ -71,7 +71,9 @@ function disconnectUnacknowledged(
   const { clock } = connection.services
   const disconnect = (): void => connection.disconnect(reasonCode, detail)
   slot.bytes = NO_RESPONSE
+  const traced = slot.afterwards
   slot.afterwards = () => {
+    traced?.()
     if (consumesQueue(connection)) clock.schedule(CONSUMER_GRACE_MS, disconnect)
     else clock.defer(disconnect)
   }

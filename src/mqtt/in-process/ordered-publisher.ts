@@ -56,8 +56,12 @@ export class OrderedPublisher implements LocalPublisher {
 
   publish(message: Publication): Promise<Refusal | undefined> {
     if (this.#error !== undefined) return Promise.reject(this.#error)
-    const refusal = this.#services.ingress.validate(this.#origin, message)
-    if (refusal !== undefined) return Promise.resolve(refusal)
+    const { ingress } = this.#services
+    const refusal = ingress.validate(this.#origin, message)
+    if (refusal !== undefined) {
+      ingress.reportsFor(this.#origin)?.refused(message, refusal)
+      return Promise.resolve(refusal)
+    }
     const outcome: Outcome = Promise.withResolvers()
     const { topic, payload, qos, retain, properties, expiresAtMs } = message
     const publisher = this.#origin.clientId ?? ''

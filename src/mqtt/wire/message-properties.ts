@@ -33,3 +33,12 @@ export function propertiesOf({
   })
   return found
 }
+
+export function declaresUtf8({ properties }: Pick<Publication, 'properties'>): boolean {
+  if (properties === undefined) return false
+  let isDeclared = false
+  walkProperties(properties, 0, properties.length, packetType.publish, (id, bytes, _start, valueStart) => {
+    if (id === property.payloadFormatIndicator) isDeclared = bytes[valueStart] === 1
+  })
+  return isDeclared
+}

@@ -59,6 +59,8 @@ export function assembleOperator(
       topicLevelsMax: options.mqtt.topicLevelsMax,
       acceptTimeoutMs: options.forwarding.acceptTimeoutMs,
       peers: forwarder.peers,
+      dropsOldest: options.mqtt.queueDrop === 'oldest',
+      rightsOf: clientId => sessions.held.get(clientId)?.rights,
       incarnation: () => (coordinator.incarnation === 0 ? undefined : coordinator.incarnation),
       mayAcknowledge: () => coordinator.mayAcknowledge(),
     }),

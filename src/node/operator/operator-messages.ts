@@ -1,5 +1,7 @@
 import { wallMsOf } from '../../../core/hybrid-clock.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
+import type { PublishObserver } from '../../../core/ports/tracing.ts'
+import { isEnvelopeTopic } from '../../../core/queues/delay-queue.ts'
 import { within } from '../../../core/promises.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { payloadBytesOf, wholeOf } from '../../../core/retained/retained-entry.ts'
@@ -18,6 +20,7 @@ import type { BrokerPorts } from '../broker-ports.ts'
 import type {
   MessageControl,
   OperatorMessage,
+  PublishChanges,
   PublishOutcome,
   RetainedMessage,
   RetainedQuery,
@@ -48,12 +51,14 @@ export class OperatorMessages implements MessageControl {
   async publish(
     { topic, payload, qos, retain }: OperatorMessage,
     isDeletion = false,
+    changes: PublishChanges = {},
   ): Promise<PublishOutcome> {
     const { clock, publications } = this.#context
     if (!this.#context.isServing()) return 'not-serving'
     const message = { ...brokerMessage(topic, '', qos, retain), payload }
+    const source = isDeletion ? sources.adminDeletion : sources.admin
     const outcome = publications
-      .publishAndWait(message, { source: isDeletion ? sources.adminDeletion : sources.admin })
+      .publishAndWait(message, { source, observer: observerOf(changes) })
       .then(refusal => outcomeOf(refusal, topic))
     return (await within(clock, ACCEPTED_MS, outcome)) ?? 'under-way'
   }
@@ -97,6 +102,18 @@ export class OperatorMessages implements MessageControl {
       publishedAtMs: stamp && wallMsOf(stamp.time),
       expiresAtMs: expiresAtMs === undefined ? undefined : this.#context.timeline.wallAt(expiresAtMs),
     }
+  }
+}
+
+function observerOf(changes: PublishChanges): PublishObserver {
+  return {
+    stopped(_message, { detail }) {
+      changes.dropped = detail
+    },
+    replaced(original, { topic }) {
+      if (topic !== original.topic && !isEnvelopeTopic(topic)) changes.routedTopic = topic
+    },
+    copied() {},
   }
 }
 

@@ -11,8 +11,9 @@ import type { HashedRemoteIndex, RemoteMatch } from '../../../routing/index/remo
 import type { RemoteNode } from '../../../routing/index/remote-node.ts'
 import type { Prediction, SharedGroups } from '../../../routing/index/shared-groups.ts'
 import type { TrieLocalIndex } from '../../../routing/index/local-index.ts'
-import type { Incarnation, NodeId } from '../../../core/ids.ts'
+import type { ClientId, Incarnation, NodeId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
+import type { ClientRights } from '../../../core/ports/access-policy.ts'
 import type {
   LocalMatch,
   RemoteGroup,
@@ -35,11 +36,13 @@ import type {
 import type { Publication } from '../../../core/publication.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import { payloadBytesOf } from '../../../core/retained/retained-entry.ts'
+import { eligibility } from '../../../core/shared-members.ts'
 import type { Timeline } from '../../../core/timeline.ts'
 import { hasWildcard, isSharedFilter, topicFilterFault, topicNameFault } from '../../../core/topic.ts'
 import type { ForwardQueueStatus } from '../../../routing/forward/forwarder-stats.ts'
 import { nodeList } from '../../health/warning-kinds.ts'
 import { brokerMessage } from '../../mqtt/own-publications.ts'
+import { predictDelivery } from './predict-delivery.ts'
 
 interface InspectedNode {
   readonly nodeId: NodeId
@@ -53,6 +56,10 @@ interface InspectedNode {
   readonly timeline: Pick<Timeline, 'wallAt'>
   readonly transport: { isUp(nodeId: NodeId): boolean }
   readonly peers: { queues(): readonly ForwardQueueStatus[] }
+  /** True if a session's full queue drops its oldest message. */
+  readonly dropsOldest: boolean
+  /** Returns undefined unless the client's session is on this node. */
+  rightsOf(clientId: ClientId): Pick<ClientRights, 'mayWrite'> | undefined
   incarnation(): Incarnation | undefined
   mayAcknowledge(): boolean
 }
@@ -79,7 +86,7 @@ export class RoutingInspector implements RoutingControl {
     const { topic, qos } = query
     const found = this.#node.remoteIndex.reasonsFor(topic)
     const nodes = this.#recipientNodes(found)
-    const local = this.#localRecipients(query)
+    const local = this.recipients(query)
     const groups = this.#groupChoices(query, found)
     return {
       topic,
@@ -134,7 +141,11 @@ export class RoutingInspector implements RoutingControl {
     return holders
   }
 
-  #localRecipients({ topic, qos, publisher }: ExplainQuery): Explanation['local'] {
+  deniesPublisher({ topic, qos, publisher }: ExplainQuery): boolean {
+    return this.#node.rightsOf(publisher)?.mayWrite(topic, qos, false) === false
+  }
+
+  recipients({ topic, qos, publisher, bytes = 0 }: ExplainQuery): Explanation['local'] {
     const found = new Map<LocalMatch['subscriber'], LocalRecipient>()
     const others = new Set<LocalMatch['subscriber']>()
     const subscriptions = this.#node.localIndex.subscriptionsFor(topic)
@@ -157,7 +168,12 @@ export class RoutingInspector implements RoutingControl {
         denied: before?.denied ?? subscriber.mayRead?.(topic) === false,
       })
     }
-    return { clients: [...found.values()], total: found.size + others.size }
+    const message = { ...brokerMessage(topic, '', qos, false), payload: new Uint8Array(bytes) }
+    const clients = Array.from(found, ([subscriber, client]) => ({
+      ...client,
+      ...predictDelivery(subscriber, client, message, this.#node.dropsOldest),
+    }))
+    return { clients, total: found.size + others.size }
   }
 
   #recipientNodes({ patterns, isComplete, exact, unknown }: RemoteMatch): RecipientNode[] {
@@ -219,7 +235,7 @@ export class RoutingInspector implements RoutingControl {
   }
 
   #groupChoices(
-    { topic, qos, publisher }: ExplainQuery,
+    { topic, qos, publisher, bytes = 0 }: ExplainQuery,
     { patterns, isComplete }: RemoteMatch,
   ): GroupChoice[] {
     const { localIndex, sharedGroups } = this.#node
@@ -229,7 +245,7 @@ export class RoutingInspector implements RoutingControl {
       const key = `${remote.group}/${remote.filter}`
       groups.set(key, { ...groups.get(key), remote })
     }
-    const publication = { ...brokerMessage(topic, '', qos, false), publisher }
+    const publication = { ...brokerMessage(topic, '', qos, false), payload: new Uint8Array(bytes), publisher }
     return [...groups.values()].map(({ local, remote }) => {
       const prediction = sharedGroups.predict({ local, remote }, publication)
       const members = prediction.members.map(({ isConnected, isLive, ...node }) => ({
@@ -246,7 +262,9 @@ export class RoutingInspector implements RoutingControl {
       const clientHere = next?.subscriber.clientId ?? null
       const chosenClient = chosenNode === this.#node.nodeId ? clientHere : null
       const { group: name, filter } = (local ?? remote) as SharedGroup | RemoteGroup
-      const because = isComplete ? reasonOf(prediction, local !== undefined, publisher) : CUT
+      const isRefused = remote === undefined && local?.peek(undefined, eligibility.any, publication) === undefined
+      const chosen = isRefused ? NO_MEMBER : reasonOf(prediction, local !== undefined, publication)
+      const because = isComplete ? chosen : CUT
       return { group: name, filter, members, chosenNode, chosenClient, clientHere, because }
     })
   }
@@ -326,10 +344,17 @@ export class RoutingInspector implements RoutingControl {
   }
 }
 
+const NO_MEMBER = 'not delivered: no member may read the message or accepts its size'
 const CUT =
   'too many wildcards to search for groups: every node with a wildcard delivers it to one of its own members'
 
-function reasonOf({ strategy, members, node }: Prediction, isHere: boolean, publisher: string): string {
+function reasonOf(
+  { strategy, members, node }: Prediction,
+  isHere: boolean,
+  { publisher, qos }: Publication,
+): string {
+  if (qos === 0 && !members.some(({ isLive, isConnected }) => isLive && isConnected))
+    return 'not delivered: no member is connected, and QoS 0 is not queued'
   const live = members.filter(({ isLive }) => isLive)
   if (members.length > 0 && live.length === 0)
     return 'all nodes with a member are offline: it is spooled for one of them'

@@ -61,6 +61,7 @@ export function ruleRefusal(
     reasonCode: REJECTIONS[rejection],
     detail: `rejected by the rule ${name}: ${cause}`,
     isPolicy: true,
+    rule: name,
   }
 }
 

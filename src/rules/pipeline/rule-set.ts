@@ -77,12 +77,20 @@ class RuleSet implements CompiledRules {
     const scope = this.#sampleScope({ topic, payload: '', qos: 0, retain: false, clientId: '', user: '' })
     const rules: RuleExplanation['rules'][number][] = []
     const next = (start: number): number => this.#next(scope.topic, scope.tenant, start)
+    let stopped: RuleExplanation['stopped']
+    let isTopicKnown = true
     for (let at = next(0); at !== -1; at = next(at + 1)) {
       const rule = this.#rules[at] as CompiledRule
       rules.push({ name: rule.name, action: rule.action, where: rule.where })
-      if (rule.dependsOnlyOnTopic && rule.apply(scope, []) !== undefined) break
+      if (!rule.dependsOnlyOnTopic && rule.action === 'rewrite') isTopicKnown = false
+      const end = rule.dependsOnlyOnTopic ? rule.apply(scope, []) : undefined
+      if (end === undefined) continue
+      const detail = `${end === 'dropped' ? 'dropped' : 'rejected'} by the rule ${rule.name}`
+      if (isTopicKnown) stopped = { reason: 'rule', detail }
+      break
     }
-    return { routedTopic: scope.tenant === '' ? scope.topic : fullTopic(scope.tenant, scope.topic), rules }
+    const routedTopic = scope.tenant === '' ? scope.topic : fullTopic(scope.tenant, scope.topic)
+    return { routedTopic, rules, ...(stopped && { stopped }) }
   }
 
   /** Returns the first rule from `start` on that matches the local topic and belongs to the namespace, or -1. */
@@ -95,8 +103,10 @@ class RuleSet implements CompiledRules {
 
   #runFrom(first: number, scope: RuleScope, steps: RuleStep[] | undefined): RuleOutput | Refusal {
     for (let at = first; at !== -1; at = this.#next(scope.topic, scope.tenant, at + 1)) {
-      const end = (this.#rules[at] as CompiledRule).apply(scope, steps)
-      if (end !== undefined) return end === 'dropped' ? { message: undefined, copies: scope.copies } : end
+      const rule = this.#rules[at] as CompiledRule
+      const end = rule.apply(scope, steps)
+      if (end === 'dropped') return { message: undefined, copies: scope.copies, droppedBy: rule.name }
+      if (end !== undefined) return end
     }
     return scope
   }

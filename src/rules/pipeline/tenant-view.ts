@@ -35,7 +35,7 @@ export function fullOutput(tenant: Tenant, original: Publication, output: RuleOu
   const copies = output.copies.map(inTenant)
   return [message, ...copies].some(one => isTooLong(one?.topic ?? ''))
     ? refusals.tooLongInTenant
-    : { message, copies }
+    : { message, copies, droppedBy: output.droppedBy }
 }
 
 function withTopic(message: Publication, topic: string, renewsMarkers: boolean): Publication {

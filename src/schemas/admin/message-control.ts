@@ -1,6 +1,6 @@
 import type { Page } from '../../../core/ports/operator/page.ts'
 import type { QoS } from '../../../core/qos.ts'
-import type { messageOps, RetainedPageView } from './messages.ts'
+import type { messageOps, PublishedView, RetainedPageView } from './messages.ts'
 import type { ParsedInputOf, Plain } from './operation.ts'
 
 /** A message published by an operator. The topic is valid and not reserved for the broker. */
@@ -13,8 +13,8 @@ export interface OperatorMessage {
 
 /**
  * `accepted`: routed and, at QoS ≥ 1, accepted by or spooled for every affected node, except an offline one whose outbox has no space.
- * `under-way`: published, but not accepted within three seconds. `no-queue` (only at QoS ≥ 1): the target durable queue is full, or this
- * node has no route to it; with `retain`, the message is still retained on this node.
+ * `under-way`: published, but not accepted within three seconds. `no-queue`: the target durable queue does not exist or, at QoS ≥ 1,
+ * is full or has no route from this node; with `retain`, such a message is still retained on this node.
  *
  * With the other outcomes nothing was published. `not-serving`: the node is not serving or is suspended. `too-large`: above the size limit
  * for clients. `not-retained`: retained messages are disabled. `no-room`: no space for another retained message. `topicFault`: why the
@@ -32,6 +32,9 @@ export type PublishOutcome =
   | { readonly topicFault: string }
   | { readonly refusal: string }
 
+/** What the hook and the rules have done with a message that they did not refuse. */
+export type PublishChanges = Pick<PublishedView, 'dropped' | 'routedTopic'>
+
 export type RetainedQuery = Omit<ParsedInputOf<typeof messageOps.listRetained>, 'next'>
 /** `publishedAtMs` is by the wall clock of the ingress node. */
 export type RetainedMessage = Plain<RetainedPageView['messages'][number]>
@@ -43,8 +46,8 @@ export interface WholeRetained extends RetainedMessage {
 
 /** Operator commands for publishing and for inspecting retained messages. */
 export interface MessageControl {
-  /** With `isDeletion`, the message skips the rules and the hook. */
-  publish(message: OperatorMessage, isDeletion?: boolean): Promise<PublishOutcome>
+  /** With `isDeletion`, the message skips the rules and the hook. Otherwise their effects are written to `changes`. */
+  publish(message: OperatorMessage, isDeletion?: boolean, changes?: PublishChanges): Promise<PublishOutcome>
   retained(query: RetainedQuery): Page<RetainedMessage>
   /** Returns the next page, or undefined if the cursor is unknown. */
   moreRetained(next: string): Page<RetainedMessage> | undefined

@@ -29,6 +29,18 @@ const publishedSchema = responseSchema('The message has been routed to the subsc
     .describe('False if a lagging node has not accepted the message yet; it will still receive it.'),
 })
 
+const publishOutcomeSchema = publishedSchema
+  .extend({
+    dropped: z
+      .string()
+      .optional()
+      .describe(
+        'Present if the hook or a rule dropped the message, and says which. A rule may have published copies.',
+      ),
+    routedTopic: z.string().optional().describe('Present if the hook or a rule changed the topic.'),
+  })
+  .describe('The message has been routed to the subscribers on all nodes, unless it was dropped.')
+
 const retainedMessageSchema = z.object({
   topic: z.string(),
   qos: qosSchema,
@@ -96,14 +108,14 @@ const retainedDeletedSchema = publishedSchema
   .describe('The deletions have been routed to all nodes.')
 
 export type RetainedDeletedView = z.output<typeof retainedDeletedSchema>
-export type PublishedView = z.output<typeof publishedSchema>
+export type PublishedView = z.output<typeof publishOutcomeSchema>
 export type RetainedPageView = z.output<typeof retainedPageSchema>
 export type WholeRetainedView = z.output<typeof retainedWithPayloadSchema>
 
 const tenant: TenantMapping = {
   names: { topic: fullTopic, filter: fullTopic },
   others: ['payload', 'encoding', 'qos', 'retain', 'text', 'limit', 'next', 'dryRun'],
-  response: { topic: localTopic, filter: localTopic },
+  response: { topic: localTopic, routedTopic: localTopic, filter: localTopic },
 }
 
 export const messageOps = {
@@ -114,7 +126,7 @@ export const messageOps = {
     body: publishRequestSchema,
     // Exceeds the base64 size of the largest configurable payload.
     bodyBytesMax: 2 * limits.packetBytesMax,
-    response: publishedSchema,
+    response: publishOutcomeSchema,
     statuses: [200, 202],
   }),
   listRetained: operation('GET /api/v1/retained', {

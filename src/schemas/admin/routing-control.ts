@@ -18,6 +18,8 @@ export interface ExplainQuery {
   readonly qos: QoS
   /** The publisher's client id, for No Local and sticky shared subscriptions; empty if unspecified. */
   readonly publisher: string
+  /** The size of the payload. Default: 0. */
+  readonly bytes?: number
 }
 
 export type RoutesQuery = ParsedInputOf<typeof routingOps.routes>
@@ -29,6 +31,10 @@ export interface RoutingControl {
   /** Like `topicFault`, for a filter, which may be shared. */
   filterFault(filter: string): string | undefined
   explain(query: ExplainQuery): Explanation
+  /** Returns this member's part of `explain`. */
+  recipients(query: ExplainQuery): Explanation['local']
+  /** True if the publisher has its session on this member, and the ACL denies it the topic. */
+  deniesPublisher(query: ExplainQuery): boolean
   routes(query: RoutesQuery): RouteTable
   /** Returns the nodes subscribed to exactly this filter, which must be valid. */
   holders(filter: string): readonly FilterHolder[]

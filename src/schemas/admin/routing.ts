@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import { limits } from '../../../core/limits.ts'
 import { qosSchema, responseSchema } from './common-schemas.ts'
 import { operation } from './operation.ts'
 
@@ -74,6 +75,37 @@ const groupSchema = z.object({
   because: z.string().describe('Human-readable reason.'),
 })
 
+const clientSchema = z.object({
+  clientId: z.string(),
+  filters: z.array(z.string()),
+  qos: qosSchema.describe('The QoS of the delivery.'),
+  noLocal: z.boolean(),
+  skipped: z
+    .boolean()
+    .describe('Whether the client would be skipped because it is the publisher (No Local).'),
+  denied: z.boolean().describe('Whether the client would be skipped because the ACL denies it the topic.'),
+  outcome: z.enum(['sent', 'queued', 'not-delivered']).optional().describe('Absent in older releases.'),
+  reason: z
+    .string()
+    .optional()
+    .describe('With not-delivered: offline, denied, no-local, too-large, full, or that of `stopped`.'),
+  detail: z.string().optional().describe('Human-readable reason for the outcome.'),
+})
+
+const remoteClientsSchema = z.object({
+  total: z.number(),
+  clients: z.array(clientSchema.extend({ nodeId: z.string() })),
+})
+
+const nodeRecipientsSchema = remoteClientsSchema
+  .extend({
+    publisherDenied: z
+      .boolean()
+      .describe('True if the publisher has its session here, and the ACL denies it the topic.'),
+    unresponsive: z.array(z.string()).describe('Workers that did not respond.'),
+  })
+  .describe('What the subscribers on one node would do with a message.')
+
 const explanationSchema = z
   .object({
     nodeId: z.string().describe('The responding node, where the message would be published.'),
@@ -100,21 +132,23 @@ const explanationSchema = z
       ),
     local: z.object({
       total: z.number(),
-      clients: z.array(
-        z.object({
-          clientId: z.string(),
-          filters: z.array(z.string()),
-          qos: qosSchema.describe('The QoS of the delivery.'),
-          noLocal: z.boolean(),
-          skipped: z
-            .boolean()
-            .describe('Whether the client would be skipped because it is the publisher (No Local).'),
-          denied: z
-            .boolean()
-            .describe('Whether the client would be skipped because the ACL denies it the topic.'),
-        }),
-      ),
+      clients: z.array(clientSchema),
     }),
+    remote: remoteClientsSchema
+      .optional()
+      .describe('The subscribers on other nodes and workers. Absent in older releases.'),
+    stopped: z
+      .object({ reason: z.enum(['denied', 'hook', 'rule', 'refused']), detail: z.string() })
+      .optional()
+      .describe('Present if the message would not be routed at all.'),
+    unresponsive: z
+      .array(z.string())
+      .optional()
+      .describe('Members whose subscribers are missing from `remote`.'),
+    outdated: z
+      .array(z.string())
+      .optional()
+      .describe('Nodes of an older release, whose subscribers are missing too.'),
     nodes: z.object({ total: z.number(), list: z.array(recipientNodeSchema) }),
     nodesLeftOut: z.number().describe('Number of nodes that would not receive the message.'),
     groups: z.object({ total: z.number(), list: z.array(groupSchema) }),
@@ -187,6 +221,11 @@ const explainQuerySchema = z.strictObject({
   topic: z.string().max(TEXT_MAX).describe('A topic name.'),
   qos: z.enum(['0', '1', '2']).default('1').describe('The QoS of the publish.'),
   publisher: z.string().max(TEXT_MAX).default('').describe('Client id of the publisher.'),
+  bytes: z.int().min(0).max(limits.packetBytesMax).default(0).describe('Size of the payload.'),
+})
+
+const recipientsQuerySchema = explainQuerySchema.extend({
+  except: z.string().max(TEXT_MAX).optional().describe('A member whose subscribers are left out.'),
 })
 
 const routesQuerySchema = z.strictObject({
@@ -201,6 +240,7 @@ const routesQuerySchema = z.strictObject({
 })
 
 export type ExplanationView = z.output<typeof explanationSchema>
+export type NodeRecipientsView = z.output<typeof nodeRecipientsSchema>
 export type RoutesView = z.output<typeof routesSchema>
 export type HoldersView = z.output<typeof holdersSchema>
 
@@ -208,9 +248,18 @@ export type HoldersView = z.output<typeof holdersSchema>
 export const routingOps = {
   explain: operation('GET /api/v1/explain', {
     summary: 'Explain how a message would be routed, without publishing it',
-    scope: 'member',
+    scope: 'cluster',
     query: explainQuerySchema,
     response: explanationSchema,
+    // Longer than the wait for a node that does not respond.
+    timeoutMs: 15_000,
+  }),
+  recipientsHere: operation('GET /api/v1/explain/here', {
+    summary: 'Explain what the subscribers on this node would do with a message',
+    scope: 'node',
+    merge: mergeRecipients,
+    query: recipientsQuerySchema,
+    response: nodeRecipientsSchema,
   }),
   routes: operation('GET /api/v1/routes', {
     summary: 'Show the known interest of each node, with its wildcard filters paginated',
@@ -224,4 +273,16 @@ export const routingOps = {
     query: z.strictObject({ filter: z.string().max(TEXT_MAX).describe('A topic filter.') }),
     response: holdersSchema,
   }),
+}
+
+export function mergeRecipients(
+  views: readonly NodeRecipientsView[],
+  unresponsive: string[],
+): NodeRecipientsView {
+  return {
+    total: views.reduce((sum, { total }) => sum + total, 0),
+    clients: views.flatMap(({ clients }) => clients).slice(0, limits.explainedItemsMax),
+    publisherDenied: views.some(({ publisherDenied }) => publisherDenied),
+    unresponsive,
+  }
 }

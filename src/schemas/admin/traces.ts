@@ -4,6 +4,7 @@ import { operation } from './operation.ts'
 
 const SECONDS_DEFAULT = 10
 const COUNT_DEFAULT = 100
+const NAME_LENGTH_MAX = 65_535
 
 const attributesSchema = z.record(z.string(), z.union([z.string(), z.number(), z.boolean()]))
 const atSchema = z
@@ -16,9 +17,10 @@ const spanSchema = z
     spanId: z.string(),
     parentSpanId: z.string().nullable(),
     name: z
-      .enum(['publish', 'forward', 'receive'])
+      .enum(['publish', 'forward', 'receive', 'deliver'])
       .describe(
-        'publish: on the node of the publisher. forward: in transit to another node. receive: on that other node.',
+        'publish: on the node of the publisher. forward: in transit to another node. receive: on that other node. ' +
+          'deliver: an outcome for one recipient, in the attribute `grapevine.outcome`: sent, acknowledged, queued or not-delivered.',
       ),
     nodeId: z.string(),
     startMs: atSchema,
@@ -41,11 +43,26 @@ const tracePageSchema = z
     next: z.number().describe('Pass this as `from` to read later spans.'),
     over: z.boolean().describe('True if the trace has ended.'),
     dropped: z.number().describe('Spans left out because there were too many.'),
+    unresponsive: z.array(z.string()).optional().describe('Members that the trace did not reach.'),
+    outdated: z
+      .array(z.string())
+      .optional()
+      .describe('Members of an older release, which report no outcomes and do not trace a client.'),
   })
   .describe('The spans of a trace.')
 
 const traceRequestSchema = z.strictObject({
-  filter: z.string().max(65_535).describe('A topic filter without `$share/<group>/`, or a topic.'),
+  filter: z
+    .string()
+    .max(NAME_LENGTH_MAX)
+    .optional()
+    .describe('A topic filter without `$share/<group>/`, or a topic. Required without `clientId`.'),
+  clientId: z
+    .string()
+    .min(1)
+    .max(NAME_LENGTH_MAX)
+    .optional()
+    .describe('Only the messages that this client publishes or should receive.'),
   seconds: z
     .number()
     .min(0.1)
@@ -71,7 +88,7 @@ export type TracePageView = z.output<typeof tracePageSchema>
 
 export const traceOps = {
   start: operation('POST /api/v1/traces', {
-    summary: 'Start tracing messages that match a filter, on all nodes',
+    summary: 'Start tracing the messages of a filter or a client, on all nodes',
     scope: 'member',
     role: 'viewer',
     body: traceRequestSchema,

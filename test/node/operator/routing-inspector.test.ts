@@ -57,6 +57,8 @@ class Inspected {
       retained: { match: topic => this.retained.filter(message => message.topic === topic) },
       transport: { isUp: nodeId => nodeId === 'n1' },
       peers: { queues: () => this.queues },
+      dropsOldest: false,
+      rightsOf: () => undefined,
       incarnation: () => 4,
       mayAcknowledge: () => !this.isSuspended,
     })
