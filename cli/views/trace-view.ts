@@ -75,6 +75,8 @@ function eventText(
 ): string {
   const isForward = span === 'forward'
   switch (name) {
+    // Release 0.7.0 calls a match a delivery, whatever comes of it.
+    case 'delivered':
     case 'matched':
       return matchedText(attributes)
     case 'stopped':

@@ -78,8 +78,7 @@ export function decodeTrace(frame: Uint8Array): TraceMessage | undefined {
       const span = requiredFields(message['span'], spanShape)
       if (span === undefined) return undefined
       const events = span.events.map(event => ({
-        // Release 0.7.0 calls a match a delivery, whatever comes of it.
-        name: event.name === 'delivered' ? 'matched' : event.name,
+        name: event.name,
         atMs: event.atMs,
         attributes: event.attributes,
       }))

@@ -87,6 +87,7 @@ describe('createAdminServer', () => {
       '/api/v1/drain',
       '/api/v1/etcd',
       '/api/v1/explain',
+      '/api/v1/explain/here',
       '/api/v1/fence',
       '/api/v1/health',
       '/api/v1/health/here',
@@ -148,6 +149,7 @@ describe('createAdminServer', () => {
       '/api/v1/subscribers': '?topic=a/b',
       '/api/v1/subscribers/here': '?topic=a/b',
       '/api/v1/explain': '?topic=a/b',
+      '/api/v1/explain/here': '?topic=a/b',
       '/api/v1/routes/holders': '?filter=a/b',
       '/api/v1/retained/message': '?topic=site/lamp',
     }

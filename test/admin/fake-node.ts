@@ -442,7 +442,7 @@ const publish: FinishedSpan = {
   endMs: 1002.5,
   attributes: { 'messaging.destination.name': 'a/b', 'messaging.mqtt.qos': 1, 'messaging.client.id': 'pub' },
   events: [
-    { name: 'matched', atMs: 1000.1, attributes: { clients: 2, names: 'one, two' } },
+    { name: 'delivered', atMs: 1000.1, attributes: { clients: 2, names: 'one, two' } },
     { name: 'acknowledged', atMs: 1002.5, attributes: {} },
   ],
   isComplete: true,

@@ -357,7 +357,7 @@ describe('operator commands', () => {
     assert.match(text, /\$share\/g\/a\/b: 2 on node-1 \(offline\)\n +next: node-1, client far \(in turn\)/)
     assert.match(text, /next: node-1, which picks the client \(in turn\)/)
     assert.match(text, /next: node-9, which picks the client \(in turn\)/)
-    assert.deepEqual(second.routing.asked, [{ topic: 'a/b', qos: 1, publisher: 'p' }])
+    assert.deepEqual(second.routing.asked, [{ topic: 'a/b', qos: 1, publisher: 'p', bytes: 0 }])
   })
 
   it('explain, routes: exit with 2 and the reason for an invalid topic or filter', async () => {
@@ -401,9 +401,9 @@ describe('operator commands', () => {
       steps.map(step => step.trim().replaceAll(/ +/g, ' ')),
       [
         '0.00 ms node-0 published',
-        '0.10 ms node-0 delivered to 2 clients: one, two',
+        '0.10 ms node-0 matched 2 subscribers (one, two); this node’s release does not report outcomes',
         '0.20 ms node-0 routed to node-1',
-        '0.25 ms node-0 sent to node-1',
+        '0.25 ms node-0 forwarded to node-1',
         '1.00 ms node-1 received from node-0',
         '1.50 ms node-1 matched no subscriber here',
         '2.00 ms node-1 still open when the trace ended: receive',

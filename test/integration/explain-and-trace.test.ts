@@ -89,6 +89,7 @@ describe('explain, routes and trace on a mesh of two nodes', function () {
           noLocal: false,
           skipped: false,
           denied: false,
+          outcome: 'sent',
         },
       ],
     })
@@ -172,11 +173,11 @@ describe('explain, routes and trace on a mesh of two nodes', function () {
     const parts = spans.filter(span => span.traceId === root?.traceId)
     const steps = parts.flatMap(span => span.events.map(event => `${span.nodeId} ${span.name} ${event.name}`))
     for (const step of [
-      'node-0 publish delivered',
+      'node-0 publish matched',
       'node-0 publish acknowledged',
       'node-0 forward sent',
       'node-0 forward accepted',
-      'node-1 receive delivered',
+      'node-1 receive matched',
       'node-1 receive accepted',
     ]) {
       assert.ok(steps.includes(step), `${step} is not among ${steps.join(', ')}`)

@@ -85,13 +85,13 @@ describe('PublishTracer', () => {
     const spans = read(tracer, name)
     const [root, forward, receive] = ['publish', 'forward', 'receive'].map(span => named(spans, span))
     assert.equal(spans.length, 3)
-    assert.deepEqual(events(root), ['delivered', 'acknowledged'])
+    assert.deepEqual(events(root), ['matched', 'acknowledged'])
     assert.deepEqual(events(forward), ['sent', 'accepted'])
-    assert.deepEqual(events(receive), ['delivered', 'accepted'])
+    assert.deepEqual(events(receive), ['matched', 'accepted'])
     assert.deepEqual([root?.nodeId, forward?.nodeId, receive?.nodeId], ['a', 'a', 'b'])
     assert.deepEqual([forward?.parentSpanId, receive?.parentSpanId], [root?.spanId, forward?.spanId])
     assert.equal(new Set(spans.map(({ traceId }) => traceId)).size, 1)
-    assert.deepEqual(root?.events[0]?.attributes, { clients: 1, names: 's' })
+    assert.deepEqual(root?.events[0]?.attributes, { clients: 1 })
     assert.ok(spans.every(({ isComplete }) => isComplete))
     assert.ok((forward?.endMs ?? 0) >= (receive?.startMs ?? Infinity))
     assert.equal(exported.length, 3)
@@ -111,7 +111,7 @@ describe('PublishTracer', () => {
     ])
   })
 
-  it('ends the spans of a QoS 0 message when it is sent and delivered', async () => {
+  it('ends the spans of a QoS 0 message when it is sent and matched', async () => {
     const [tracer] = [traceOn(a, 1), traceOn(b, 2)]
     const name = tracer.start(request)
     await clock.advance(50)
@@ -119,7 +119,7 @@ describe('PublishTracer', () => {
     await clock.advance(50)
     const spans = read(tracer, name)
     assert.deepEqual(events(named(spans, 'forward')), ['sent'])
-    assert.deepEqual(events(named(spans, 'receive')), ['delivered'])
+    assert.deepEqual(events(named(spans, 'receive')), ['matched'])
     assert.ok(spans.every(({ isComplete }) => isComplete))
   })
 
@@ -274,7 +274,14 @@ describe('a traced PUBLISH frame', () => {
 
 describe('a TRACE frame', () => {
   it('round-trips a request to start a trace', () => {
-    const start = { type: 'start', name: '0123456789abcdef', filter: 'a/#', seconds: 0.5, count: 3 } as const
+    const start = {
+      type: 'start',
+      name: '0123456789abcdef',
+      filter: 'a/#',
+      clientId: 'c',
+      seconds: 0.5,
+      count: 3,
+    } as const
     assert.deepEqual(decodeTrace(encodeTrace(start) ?? new Uint8Array(0)), start)
   })
 

@@ -97,7 +97,9 @@ function origin(attributes) {
 function eventNote({ name, attributes: { clients, names, group, detail } }, shownCount) {
   const note = (/** @type {(string | Node)[]} */ ...parts) => element('span', { class: 'receivers' }, parts)
   if (name === 'stopped') return note(`not published: ${detail}`)
-  if (name !== 'matched') return SETBACKS[name] === undefined ? '' : note(SETBACKS[name])
+  // Release 0.7.0 calls a match a delivery, whatever comes of it.
+  if (name !== 'matched' && name !== 'delivered')
+    return SETBACKS[name] === undefined ? '' : note(SETBACKS[name])
   if (group !== undefined)
     return note('chose ', untrusted(String(names)), ' for the group ', untrusted(String(group)))
   if (clients === 0) return element('span', { class: 'receivers faint' }, 'no subscriber on this node')

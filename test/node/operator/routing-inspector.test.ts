@@ -128,6 +128,9 @@ describe('RoutingInspector', () => {
       noLocal: true,
       skipped: true,
       denied: false,
+      outcome: 'not-delivered',
+      reason: 'no-local',
+      detail: 'its own message (No Local)',
     })
   })
 
