@@ -1,17 +1,15 @@
 /** What became of a message, as `trace` and `explain` report it. */
+import { discardReasons } from './losses/discard-reasons.ts'
 
-/** Why one recipient does not get a message. */
-const UNDELIVERED = {
-  offline: 'the client is offline, and QoS 0 messages are not queued',
-  denied: 'the ACL does not let the client read the topic',
-  'no-local': 'it is the client’s own message (No Local)',
-  'no-member': 'no member of the shared subscription can take it',
-  'too-large': 'it exceeds the client’s Maximum Packet Size',
-  expired: 'it has expired',
-  'queue-full': 'the queue is full',
-} as const
+/** Why one recipient does not get a message. Besides discards, these include the subscribers that routing skips. */
+const undeliveredReasons = {
+  ...discardReasons,
+  denied: { because: 'the client may not read the topic' },
+  'no-local': { because: 'it is the client’s own message (No Local)' },
+  rejected: { because: 'the client responded with an error code' },
+}
 
-export type UndeliveredReason = keyof typeof UNDELIVERED
+export type UndeliveredReason = keyof typeof undeliveredReasons
 
 /** `sent`: written to the client's connection. `queued`: stored for a later delivery. Any other value is a reason for not delivering. */
 export type DeliveryOutcome = 'sent' | 'acknowledged' | 'queued' | UndeliveredReason
@@ -25,7 +23,7 @@ interface OutcomeFields {
 
 export function fieldsOfOutcome(outcome: DeliveryOutcome): OutcomeFields {
   if (outcome === 'sent' || outcome === 'acknowledged' || outcome === 'queued') return { outcome }
-  return { outcome: 'not-delivered', reason: outcome, detail: UNDELIVERED[outcome] }
+  return { outcome: 'not-delivered', reason: outcome, detail: undeliveredReasons[outcome].because }
 }
 
 /** Why a message was not routed at all. `refused` covers limits, invalid messages and missing queues. */

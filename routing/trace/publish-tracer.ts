@@ -6,9 +6,11 @@
  * stored spans are all bounded. Invariant: `TracePoint.tracer` is set exactly while some trace is in the phase
  * `taking` on this node.
  */
+import { evictOldest } from '../../core/collections/evict-oldest.ts'
 import type { DeliveryOutcome, PublishStop } from '../../core/delivery-outcome.ts'
 import type { ClientId, NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
+import type { Discard, DiscardObserver, Discards } from '../../core/losses/discards.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { Random } from '../../core/ports/random.ts'
@@ -48,6 +50,7 @@ export interface TracerComponents {
   /** Returns the cluster's members, excluding this node. */
   readonly members: () => readonly NodeId[]
   readonly exporter: SpanExporter | undefined
+  readonly discards: Discards
 }
 
 interface Trace extends Pick<TracePage, 'unresponsive' | 'outdated'> {
@@ -67,7 +70,8 @@ interface Trace extends Pick<TracePage, 'unresponsive' | 'outdated'> {
   timer: Timer
 }
 
-export class PublishTracer implements TraceControl, MessageTracer {
+export class PublishTracer implements TraceControl, MessageTracer, DiscardObserver {
+  readonly needsMessages = true
   readonly #components: TracerComponents
   readonly #traces = new Map<string, Trace>()
   /** Spans of forwards that have not been sent yet, by span id. */
@@ -76,6 +80,8 @@ export class PublishTracer implements TraceControl, MessageTracer {
   readonly #received = new Map<NodeId, { readonly sequence: number; readonly span: OpenSpan }[]>()
   /** The messages that the hook or the rules have made, each with the one that its publisher sent. */
   readonly #originals = new WeakMap<Publication, TracedMessage>()
+  /** The traced messages that were queued, by position and client id. */
+  readonly #queued = new Map<string, TracedMessage>()
   #wallOffsetMs = 0
 
   constructor(components: TracerComponents) {
@@ -166,7 +172,8 @@ export class PublishTracer implements TraceControl, MessageTracer {
     for (const [{ clientId }, reason] of skipped) this.delivery(clientId, publication, reason)
   }
 
-  delivery(recipient: ClientId, message: TracedMessage, outcome: DeliveryOutcome, qos?: QoS): void {
+  /** Returns true if a trace shows the outcome. */
+  delivery(recipient: ClientId, message: TracedMessage, outcome: DeliveryOutcome, qos?: QoS): boolean {
     const current = this.#currentFor(message)
     for (const selection of current?.selections ?? []) selection.follow(message, current!.span.context)
     // An acknowledgement alone would show a message that was sent before the trace.
@@ -180,6 +187,26 @@ export class PublishTracer implements TraceControl, MessageTracer {
       const attributes = deliveryAttributes(message, recipient, outcome, qos)
       this.#open(traces, { name: 'deliver', context, parentSpanId: parent.spanId, attributes }).end()
     }
+    return byParent.keys().some(parent => parent !== undefined)
+  }
+
+  queued(recipient: ClientId, message: TracedMessage, position: number): void {
+    const { topic, qos, publisher, id } = message
+    if (!this.delivery(recipient, message, 'queued') || id === undefined) return
+    evictOldest(
+      this.#queued.set(`${position}/${recipient}`, { topic, qos, publisher, id }),
+      limits.traceSpansMax,
+    )
+  }
+
+  discardedAt(recipient: ClientId, position: number, outcome: DeliveryOutcome): void {
+    const message = this.#queued.get(`${position}/${recipient}`)
+    if (message !== undefined) this.delivery(recipient, message, outcome)
+  }
+
+  discarded({ kind, name, publication, reason }: Discard): void {
+    if (publication !== undefined)
+      this.delivery(kind === 'outbox' ? `the subscribers on ${name}` : name, publication, reason)
   }
 
   /** Returns the publication that is being routed, unless its delivery has made a session send or drop this other message. */
@@ -264,7 +291,7 @@ export class PublishTracer implements TraceControl, MessageTracer {
 
   #begin(name: string, request: TraceRequest, collector: NodeId | undefined): boolean {
     if (this.#traces.size >= limits.tracesMax) return false
-    const { clock, point, transport, members } = this.#components
+    const { clock, point, transport, members, discards } = this.#components
     this.#wallOffsetMs = clock.wallNow() - clock.now()
     const trace: Trace = {
       name,
@@ -282,6 +309,7 @@ export class PublishTracer implements TraceControl, MessageTracer {
     }
     this.#traces.set(name, trace)
     point.tracer = this
+    discards.observers.add(this)
     return true
   }
 
@@ -314,6 +342,8 @@ export class PublishTracer implements TraceControl, MessageTracer {
   #updatePoint(): void {
     if (this.#running().length > 0) return
     this.#components.point.tracer = undefined
+    this.#components.discards.observers.delete(this)
+    this.#queued.clear()
     this.#unsent.clear()
     this.#received.clear()
   }

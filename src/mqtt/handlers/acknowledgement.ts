@@ -40,6 +40,7 @@ export function applyAcknowledgement(
   if (type !== packetType.pubrel) connection.unresponsiveMs = 0
   switch (type) {
     case packetType.puback:
+      session.noteResponse(packetId, 1, reasonCode)
       if (
         session.queueDeliveries?.answered(packetId, reasonCode) !== true &&
         !session.acknowledge(packetId, 1)
@@ -47,6 +48,7 @@ export function applyAcknowledgement(
         return unexpectedAcknowledgement('PUBACK')
       break
     case packetType.pubrec:
+      session.noteResponse(packetId, 2, reasonCode)
       if (reasonCode >= 0x80) {
         // The client rejected the message [MQTT-4.4.0-2].
         if (!session.acknowledge(packetId, 2)) return unexpectedAcknowledgement('PUBREC')

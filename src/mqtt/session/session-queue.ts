@@ -13,6 +13,7 @@ import type {
   QueuedRecord,
   TailMark,
 } from '../../../core/ports/storage/session-journal.ts'
+import type { MessageTracer } from '../../../core/ports/tracing.ts'
 import { queuedBytes, type Publication } from '../../../core/publication.ts'
 import { loggedName } from '../client-warning.ts'
 import { DeliveryQueue, PACKET_IDS } from './delivery-queue.ts'
@@ -268,8 +269,14 @@ export abstract class SessionQueue implements Backlog {
     })
   }
 
+  /** Undefined unless a trace is running. */
+  protected get tracer(): MessageTracer | undefined {
+    return this.services.router.local.point.tracer
+  }
+
   /** Like `discard`, for a message that has left the queue, and is still in the journal. */
   discardAt(position: number, reason: DiscardReason, publication?: Publication, wasSent = false): void {
+    if (publication === undefined) this.tracer?.discardedAt(this.clientId, position, reason)
     this.services.journal.atomically(() => {
       this.discard(reason, publication, wasSent)
       this.forget(position)

@@ -156,9 +156,23 @@ export abstract class SessionSending extends SessionQueue {
 
   #writeNow(publication: Publication, options: IdentifiedCopy, retain: boolean): boolean {
     const outcome = this.client?.sendUnacknowledged(publication, retain, options) ?? 'offline'
-    if (outcome === 'sent') this.services.stats.publishesSent++
+    if (outcome === 'sent') this.#noteSent(publication, 0)
     else this.discard(outcome, publication)
     return outcome === 'sent'
+  }
+
+  #noteSent(publication: Publication, qos: QoS): void {
+    this.services.stats.publishesSent++
+    // A durable queue has only passed the message to its dispatcher.
+    if (this.isClient) this.tracer?.delivery(this.clientId, publication, 'sent', qos)
+  }
+
+  /** Call with the reason code of a PUBACK or PUBREC, before `acknowledge` or `release`. */
+  noteResponse(packetId: number, qos: QoS, reasonCode: number): void {
+    const { tracer } = this
+    const message = tracer && this.existingQueue?.inflight(packetId)
+    if (message?.publication === undefined || message.qos !== qos) return
+    tracer?.delivery(this.clientId, message.publication, reasonCode < 0x80 ? 'acknowledged' : 'rejected')
   }
 
   /** Fast path: sends a new QoS 1 message, bypassing the waiting list. Returns false if it must be queued instead. */
@@ -172,7 +186,7 @@ export abstract class SessionSending extends SessionQueue {
     if (this.isExpired(publication) || !client.canSendAcknowledged()) return false
     queue.addSent(message)
     if (client.sendAcknowledged(message, publication)) {
-      this.services.stats.publishesSent++
+      this.#noteSent(publication, 1)
     } else {
       queue.complete(message)
       this.discardAt(message.position, 'too-large', publication)
@@ -266,7 +280,7 @@ export abstract class SessionSending extends SessionQueue {
         this.services.journal.atomically(() => this.#replaceWithCopies(message, publication))
       } else if (client.sendAcknowledged(message, publication)) {
         queue.markSent()
-        this.services.stats.publishesSent++
+        this.#noteSent(publication, message.qos)
         if (this.isClient && message.target === undefined)
           this.services.repeats.sentFromQueue(this, publication, message)
       } else {
