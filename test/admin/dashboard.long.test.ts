@@ -278,7 +278,29 @@ describe('the dashboard in Chromium', function () {
           await page.waitForResponse(/traces/)
         }
         const whole = way.filter({ hasText: 'received by node-1' }).filter({ hasText: 'published at node-0' })
-        assert.match(await whole.first().innerText(), /from sensor\s+QoS 1, 4 B[^]*delivered to panel/)
+        await whole.getByText('acknowledged by panel').first().waitFor()
+        assert.match(await whole.first().innerText(), /from sensor\s+QoS 1, 4 B/)
+      })
+
+      it('shows in Explain and in the trace of a client that an offline client misses a QoS 0 message', async () => {
+        const sleeper = await mesh.connect(1, 'sleeper', { properties: { sessionExpiryInterval: 60 } })
+        await sleeper.subscribeAsync('wake/#', { qos: 1 })
+        await sleeper.endAsync()
+        await goTo('Routing')
+        await page.getByLabel('Topic', { exact: true }).fill('wake/up')
+        await press('Explain')
+        await row('sleeper', 'queued: the client is offline').waitFor()
+        await page.getByLabel('QoS').selectOption('0')
+        await row('sleeper', 'not delivered: the client is offline').waitFor()
+        await page.getByLabel('From or to the client').fill('sleeper')
+        await press('Trace')
+        const outcome = page.getByText('not delivered to sleeper on node-1: the client was offline')
+        while (!(await outcome.first().isVisible())) {
+          await mesh.node(0).publish({ topic: 'wake/up', payload: 'x', qos: 0 })
+          await page.waitForResponse(/traces/)
+        }
+        await screenshot('outcomes')
+        await (await mesh.connect(1, 'sleeper')).endAsync()
       })
 
       it('shows why a client disconnected', async () => {

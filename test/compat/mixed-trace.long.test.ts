@@ -25,7 +25,7 @@ describe('trace and explain with tenants, two workers and a node of release 0.7.
   let publisher: MqttClient
 
   async function cli(...args: string[]): Promise<string> {
-    const { code, stdout, stderr } = await runCli([...args, '--url', current.adminUrl], {
+    const { code, stdout, stderr } = await runCli([...args, '--admin', current.adminUrl], {
       GRAPEVINE_ADMIN_TOKEN: TOKEN,
     })
     assert.equal(code, 0, stderr)
@@ -71,7 +71,7 @@ describe('trace and explain with tenants, two workers and a node of release 0.7.
     await current.untilReady()
     await cli('tenants', 'set', 'acme')
     for (const user of ['root', 'acme:admin']) {
-      const args = ['users', 'add', user, '--superuser', '--url', current.adminUrl]
+      const args = ['users', 'add', user, '--superuser', '--admin', current.adminUrl]
       const { code, stderr } = await runCli(args, { GRAPEVINE_ADMIN_TOKEN: TOKEN }, 'password')
       assert.equal(code, 0, stderr)
     }

@@ -6,7 +6,6 @@ import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { limits } from '../../core/limits.ts'
-import { Discards } from '../../core/losses/discards.ts'
 import type { Acceptance } from '../../core/ports/routing.ts'
 import type { FinishedSpan } from '../../core/ports/tracing.ts'
 import type { QoS } from '../../core/qos.ts'
@@ -47,7 +46,7 @@ describe('PublishTracer', () => {
       transport: node.transport,
       point: node.local.point,
       members: () => node.forwarder.members,
-      discards: new Discards(),
+      discards: node.local.discards,
       exporter: { export: span => exported.push(span) },
     })
     node.forwarder.onTrace((from, frame) => tracer.onFrame(from, frame))

@@ -102,7 +102,7 @@ export function facts(rows) {
 /**
  * Renders a notice naming the nodes whose data is missing. Returns an empty string if there are none.
  *
- * @param {{ unresponsive?: readonly string[] | undefined, outdated?: readonly string[] }} coverage
+ * @param {{ unresponsive?: readonly string[] | undefined, outdated?: readonly string[] | undefined }} coverage
  * @param {string} consequence
  */
 export function missingData({ unresponsive = [], outdated = [] }, consequence) {

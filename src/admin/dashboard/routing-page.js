@@ -3,12 +3,23 @@
 /** @import { TracePageView, TraceSpanView, TraceStartedView } from '../../schemas/admin/traces.ts' */
 /** @import { Page } from './page.js' */
 import { submitted } from './actions.js'
-import { param, paramInput, setParams } from './address.js'
+import { param, paramInput, paramSelect, setParams } from './address.js'
 import { ask } from './api.js'
-import { amount, connectorLink, clientLink, element, size, untrusted, untrustedText, table } from './dom.js'
+import {
+  amount,
+  connectorLink,
+  choices,
+  clientLink,
+  element,
+  missingData,
+  untrusted,
+  untrustedText,
+  table,
+} from './dom.js'
 import { LiveView } from './live-view.js'
 import { NodeChoice } from './node-choice.js'
 import { subscriberList } from './subscriber-list.js'
+import { traceLists } from './trace-lists.js'
 
 const TRACE_SECONDS = 15
 
@@ -17,6 +28,9 @@ export function routingPage(main) {
   const choice = new NodeChoice('Published on node')
   const topic = paramInput('topic', { required: true })
   const filter = paramInput('filter', { required: true, value: '#' })
+  const qos = paramSelect('qos', choices(['1', '0', '2']))
+  const client = paramInput('client', {})
+  const missing = element('div')
   const answer = new LiveView(explain)
   /** The explained topic after rewriting; empty while there is no explanation. */
   let routedTopic = ''
@@ -29,7 +43,7 @@ export function routingPage(main) {
   async function explain() {
     routedTopic = ''
     if (param('topic') === '') return ''
-    const query = new URLSearchParams({ topic: param('topic') })
+    const query = new URLSearchParams({ topic: param('topic'), qos: qos.value })
     /** @type {ExplanationView} */
     const explanation = await ask(`api/v1/explain?${query}`, { node: choice.node })
     routedTopic = explanation.routedTopic ?? explanation.topic
@@ -37,13 +51,19 @@ export function routingPage(main) {
   }
 
   async function trace() {
-    void setParams({ filter: filter.value })
+    void setParams({ filter: filter.value, client: client.value })
+    // `#` would leave out the topics that begin with `$`, such as all those of a tenant's client.
+    const selection =
+      client.value === ''
+        ? { filter: filter.value }
+        : { clientId: client.value, ...(filter.value !== '#' && { filter: filter.value }) }
+    missing.replaceChildren()
     ways.replaceChildren()
     try {
       /** @type {TraceStartedView} */
       const { name } = await ask('api/v1/traces', {
         method: 'POST',
-        body: { filter: filter.value, seconds: TRACE_SECONDS },
+        body: { ...selection, seconds: TRACE_SECONDS },
       })
       /** @type {TraceSpanView[]} */
       const spans = []
@@ -53,6 +73,7 @@ export function routingPage(main) {
         const page = await ask(`api/v1/traces/${name}?from=${spans.length}`)
         spans.push(...page.spans)
         isOver = page.over
+        missing.replaceChildren(missingData(page, 'The trace is incomplete.'))
         if (page.spans.length > 0) ways.replaceChildren(...traceLists(spans))
         await new Promise(resolve => setTimeout(resolve, 500))
       }
@@ -69,6 +90,7 @@ export function routingPage(main) {
       'form',
       { class: 'line', onsubmit: submitted(() => void setParams({ topic: topic.value, page: '' })) },
       element('label', { class: 'grow' }, 'Topic', topic),
+      element('label', {}, 'QoS', qos),
       choice.label,
       element('button', {}, 'Explain'),
     ),
@@ -79,9 +101,11 @@ export function routingPage(main) {
       'form',
       { class: 'line', onsubmit: submitted(trace) },
       element('label', { class: 'grow' }, 'Topic or filter', filter),
+      element('label', {}, 'From or to the client', client),
       follow,
     ),
     state,
+    missing,
     ways,
   )
   return {
@@ -118,25 +142,26 @@ function matchingRules({ topic, routedTopic = topic, hook, rules = [] }) {
   ]
 }
 
+/** @param {string} nodeId @param {ExplanationView['local']['clients'][number]} client */
+function clientRow(nodeId, { clientId, filters, qos, outcome = 'sent', detail }) {
+  const matched = filters.flatMap(filter => [', ', untrusted(filter)]).slice(1)
+  const text = `${outcome.replace('-', ' ')}${detail === undefined ? '' : `: ${detail}`}`
+  return [
+    clientLink(clientId),
+    untrusted(nodeId),
+    element('span', {}, `${text} (QoS ${qos}, by `, matched, ')'),
+  ]
+}
+
 /** @param {ExplanationView} explanation */
-function explained({ nodeId, local, nodes, groups, queues = [], connectors = [], retained, waitsFor }) {
+function explained(explanation) {
+  const { nodeId, local, nodes, groups, queues = [], connectors = [], retained, waitsFor } = explanation
+  const { stopped, remote = { total: 0, clients: [] } } = explanation
+  if (stopped !== undefined)
+    return [element('p', {}, `The message would not be published: ${stopped.detail}.`)]
   const rows = [
-    ...local.clients.map(({ clientId, filters, qos, skipped, denied }) => [
-      untrusted(clientId),
-      untrusted(nodeId),
-      denied || skipped
-        ? element(
-            'span',
-            {},
-            denied ? 'not delivered: denied by the ACL' : 'not delivered: its own message (No Local)',
-          )
-        : element(
-            'span',
-            {},
-            `QoS ${qos}, by `,
-            filters.flatMap(filter => [', ', untrusted(filter)]).slice(1),
-          ),
-    ]),
+    ...local.clients.map(client => clientRow(nodeId, client)),
+    ...remote.clients.map(client => clientRow(client.nodeId, client)),
     ...groups.list.map(({ group, filter, chosenNode, chosenClient, because }) => [
       element(
         'span',
@@ -164,13 +189,14 @@ function explained({ nodeId, local, nodes, groups, queues = [], connectors = [],
       ),
     ]),
   ]
-  const left = local.total - local.clients.length
+  const left = local.total + remote.total - local.clients.length - remote.clients.length
   return [
     element('h3', {}, 'Recipients'),
+    missingData(explanation, 'Their clients are not listed.'),
     rows.length === 0
       ? element('p', {}, 'No client subscribes to that topic.')
       : table('Recipients', ['recipient', 'node', 'reason'], rows),
-    left > 0 ? element('p', {}, `… and ${amount(left)} more clients at ${nodeId}.`) : '',
+    left > 0 ? element('p', {}, `… and ${amount(left)} more clients.`) : '',
     retained === null
       ? ''
       : element('p', {}, `The topic has a retained message of ${amount(retained.bytes)} bytes.`),
@@ -201,81 +227,4 @@ function reasonText(reason) {
     case 'cut':
       return 'too many wildcard filters to check'
   }
-}
-
-/** @param {readonly TraceSpanView[]} spans */
-function traceLists(spans) {
-  const byTrace = Map.groupBy(spans, ({ traceId }) => traceId)
-  return [...byTrace.values()].reverse().slice(0, 30).map(traceList)
-}
-
-/** Renders one message's spans on a common timeline. @param {readonly TraceSpanView[]} spans */
-function traceList(spans) {
-  const startMs = Math.min(...spans.map(span => span.startMs))
-  const lastMs = Math.max(startMs + 1, ...spans.map(span => span.endMs))
-  const share = (/** @type {number} */ ms) => (100 * ms) / (lastMs - startMs)
-  const what = { publish: 'published at', forward: 'forwarded to', receive: 'received by' }
-  const publish = spans.find(({ name }) => name === 'publish')
-  const topics = spans.map(({ attributes }) => attributes['messaging.destination.name'])
-  const topic = topics.find(name => name !== undefined) ?? ''
-  return element(
-    'ol',
-    { class: 'way', 'aria-label': `A message on ${topic}` },
-    element(
-      'li',
-      { class: 'head' },
-      element('strong', {}, untrusted(String(topic))),
-      publish === undefined ? '' : origin(publish),
-    ),
-    [...spans]
-      .sort((a, b) => a.startMs - b.startMs)
-      .map(({ name, nodeId, attributes, events, startMs: fromMs, endMs }) => {
-        const bar = element('span')
-        bar.style.left = `${share(fromMs - startMs)}%`
-        bar.style.width = `${share(endMs - fromMs)}%`
-        return element(
-          'li',
-          {},
-          element(
-            'span',
-            {},
-            `${what[name]} `,
-            untrusted(name === 'forward' ? String(attributes['grapevine.peer']) : nodeId),
-          ),
-          element('span', { class: 'track' }, bar),
-          `${(endMs - startMs).toFixed(2)} ms`,
-          events.filter(event => event.name === 'delivered').map(receivers),
-        )
-      }),
-  )
-}
-
-/** @param {TraceSpanView} publish */
-function origin({ attributes }) {
-  const publisher = String(attributes['messaging.client.id'] ?? '')
-  const bytes = size(Number(attributes['messaging.message.body.size']))
-  return [
-    ' from ',
-    publisher === '' ? 'the broker' : clientLink(publisher),
-    ' ',
-    element('span', { class: 'faint' }, `QoS ${attributes['messaging.mqtt.qos'] ?? 0}, ${bytes}`),
-  ]
-}
-
-/**
- * Renders the subscribers on one node that a traced message was routed to; only the first few are named.
- *
- * @param {TraceSpanView['events'][number]} delivery
- */
-function receivers({ attributes: { clients, names = '', group } }) {
-  if (clients === 0) return element('span', { class: 'receivers faint' }, 'no subscriber on this node')
-  const more = Number(clients) - String(names).split(', ').length
-  return element(
-    'span',
-    { class: 'receivers' },
-    'delivered to ',
-    untrusted(String(names)),
-    more > 0 ? ` and ${amount(more)} more` : '',
-    group === undefined ? '' : [', for the group ', untrusted(String(group))],
-  )
 }

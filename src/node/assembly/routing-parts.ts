@@ -21,7 +21,7 @@ export type RoutingParts = Readonly<ReturnType<typeof assembleRouting>>
 export function assembleRouting(
   ports: BrokerPorts,
   options: BrokerOptions,
-  { coordinator, timeline, diskShare, discards }: ClusterParts,
+  { coordinator, timeline, diskShare }: ClusterParts,
 ) {
   const { clock, random, logger, room, journal, outboxJournal, transport, gossip, store } = ports
   const { nodeId, cluster } = options
@@ -100,7 +100,7 @@ export function assembleRouting(
     transport,
     point: localRouter.point,
     members: () => forwarder.members,
-    discards,
+    discards: localRouter.discards,
     exporter: ports.spanExporter,
   })
   forwarder.onTrace((from, frame) => tracer.onFrame(from, frame))
