@@ -26,7 +26,7 @@ describe('trace and explain with tenants, two workers and a node of release 0.7.
 
   async function cli(...args: string[]): Promise<string> {
     const { code, stdout, stderr } = await runCli([...args, '--admin', current.adminUrl], {
-      GRAPEVINE_ADMIN_TOKEN: TOKEN,
+      GRAPEVINE_ADMIN__TOKEN: TOKEN,
     })
     assert.equal(code, 0, stderr)
     return stdout
@@ -72,7 +72,7 @@ describe('trace and explain with tenants, two workers and a node of release 0.7.
     await cli('tenants', 'set', 'acme')
     for (const user of ['root', 'acme:admin']) {
       const args = ['users', 'add', user, '--superuser', '--admin', current.adminUrl]
-      const { code, stderr } = await runCli(args, { GRAPEVINE_ADMIN_TOKEN: TOKEN }, 'password')
+      const { code, stderr } = await runCli(args, { GRAPEVINE_ADMIN__TOKEN: TOKEN }, 'password')
       assert.equal(code, 0, stderr)
     }
   })

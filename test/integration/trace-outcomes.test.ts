@@ -41,7 +41,7 @@ describe('trace and explain, compared with what subscribers receive on three nod
   let inboxes: Map<string, string[]>
 
   const cli = (...args: string[]) =>
-    runCli([...args, '--admin', mesh.node(0).adminUrl ?? ''], { GRAPEVINE_ADMIN_TOKEN: OPERATOR })
+    runCli([...args, '--admin', mesh.node(0).adminUrl ?? ''], { GRAPEVINE_ADMIN__TOKEN: OPERATOR })
   const publish = (topic: string, qos: QoS = 1, payload = 'x', options: IClientPublishOptions = {}) =>
     publisher.publishAsync(topic, payload, { qos, ...options })
 
