@@ -205,8 +205,9 @@ export class PublishTracer implements TraceControl, MessageTracer, DiscardObserv
   }
 
   discarded({ kind, name, publication, reason }: Discard): void {
-    if (publication !== undefined)
-      this.delivery(kind === 'outbox' ? `the subscribers on ${name}` : name, publication, reason)
+    // The subscribers are not known for a message that is discarded on its way to or from a node.
+    const recipient = kind === 'session' || kind === 'group' ? name : `$node/${name}`
+    if (publication !== undefined) this.delivery(recipient, publication, reason)
   }
 
   /** Returns the publication that is being routed, unless its delivery has made a session send or drop this other message. */

@@ -116,7 +116,7 @@ function outcomeItem({ nodeId, attributes }) {
   const queue = attributes['grapevine.queue']
   const recipient = String(attributes['grapevine.recipient'])
   const detail = attributes['grapevine.detail']
-  const client = recipient.startsWith('$share/') ? untrusted(recipient) : clientLink(recipient)
+  const client = /^\$(share|node)\//.test(recipient) ? untrusted(recipient) : clientLink(recipient)
   return element(
     'li',
     { class: 'head' },

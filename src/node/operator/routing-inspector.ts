@@ -262,7 +262,8 @@ export class RoutingInspector implements RoutingControl {
       const clientHere = next?.subscriber.clientId ?? null
       const chosenClient = chosenNode === this.#node.nodeId ? clientHere : null
       const { group: name, filter } = (local ?? remote) as SharedGroup | RemoteGroup
-      const isRefused = remote === undefined && local?.peek(undefined, eligibility.any, publication) === undefined
+      const isRefused =
+        remote === undefined && local?.peek(undefined, eligibility.any, publication) === undefined
       const chosen = isRefused ? NO_MEMBER : reasonOf(prediction, local !== undefined, publication)
       const because = isComplete ? chosen : CUT
       return { group: name, filter, members, chosenNode, chosenClient, clientHere, because }
