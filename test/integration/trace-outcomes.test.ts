@@ -6,7 +6,7 @@ import type { IClientOptions, IClientPublishOptions, MqttClient } from 'mqtt'
 import type { QoS } from '../../core/qos.ts'
 import type { ExplanationView } from '../../src/schemas/admin/routing.ts'
 import { runCli } from '../cli/run-cli.ts'
-import { until } from '../support/polling.ts'
+import { eventually, until } from '../support/polling.ts'
 import { RealMesh, strictBarrier } from '../support/real-mesh.ts'
 import { RunningTrace } from '../support/running-trace.ts'
 
@@ -81,9 +81,13 @@ describe('trace and explain, compared with what subscribers receive on three nod
 
   /** Returns `CLIENT OUTCOME [REASON]` for each subscriber in the cluster. */
   async function explained(topic: string, ...flags: string[]): Promise<string[]> {
-    const { stdout, stderr } = await cli('explain', topic, '--json', ...flags)
-    assert.equal(stderr, '')
-    const { local, remote } = JSON.parse(stdout) as ExplanationView
+    const { local, remote } = await eventually(async () => {
+      const { stdout, stderr } = await cli('explain', topic, '--json', ...flags)
+      assert.equal(stderr, '')
+      const view = JSON.parse(stdout) as ExplanationView
+      assert.deepEqual(view.unresponsive, [])
+      return view
+    })
     return [...local.clients, ...remote!.clients]
       .map(({ clientId, outcome, reason }) => [clientId, outcome, reason ?? []].flat().join(' '))
       .sort()
