@@ -58,6 +58,8 @@ export const limits = {
   /** No queue is declared once this many exist. Concurrent declarations, such as those from the configuration, can exceed it. */
   queuesMax: 1000,
   queuePartitionsMax: 64,
+  /** Characters of the error that a dead letter keeps. */
+  deadLetterErrorLengthMax: 500,
   /** Per queue partition: message ids kept for deduplication, and consumer acknowledgements that its owner has not confirmed. */
   queueIdsMax: 65_536,
   /** Filters per durable queue, and topic mappings per bridge. */

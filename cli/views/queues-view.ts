@@ -1,4 +1,10 @@
-import type { QueuesView, QueueView, RedriveView, RepublishView } from '../../src/schemas/admin/queues.ts'
+import type {
+  CausesView,
+  QueuesView,
+  QueueView,
+  RedriveView,
+  RepublishView,
+} from '../../src/schemas/admin/queues.ts'
 import type { QueuePause } from '../../core/ports/queues.ts'
 import { defaultDeadLettersOf } from '../../core/queues/dead-letter-queue.ts'
 import { sumCounters } from '../../core/queues/queue-partitions.ts'
@@ -25,6 +31,25 @@ export function renderQueues({ queues, unresponsive }: QueuesView): string {
       ? []
       : ['', `the counts may be incomplete: ${unresponsive.join(', ')} did not respond`]
   return [...lines, ...remark].join('\n')
+}
+
+export function renderCauses({ messages, examined, causes, unreachablePartitions }: CausesView): string {
+  const lines = itemTable(causes, {
+    COUNT: ({ count }) => count,
+    SOURCE: ({ source }) => source,
+    REASON: ({ reason }) => reason,
+    'EXAMPLE TOPIC': ({ topic }) => printableName(topic),
+    ERROR: ({ error = '' }) => error,
+  })
+  return [
+    ...(causes.length === 0 ? ['no dead letters'] : lines),
+    ...(examined < messages
+      ? [`only ${examined} of ${counted(messages, 'message')} were read, oldest first`]
+      : []),
+    ...(unreachablePartitions === undefined
+      ? []
+      : [`${counted(unreachablePartitions, 'partition')} did not respond`]),
+  ].join('\n')
 }
 
 export function renderRedrive({ redriven, remaining }: RedriveView): string {

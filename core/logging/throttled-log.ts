@@ -1,13 +1,16 @@
-import type { Clock } from '../ports/clock.ts'
+import type { Clock, Timer } from '../ports/clock.ts'
 
 const INTERVAL_MS = 60_000
 
-/** Throttles a frequent event to one log line per minute. */
+/** Throttles a frequent event to one log line per minute. The occurrences that it holds back are reported when that minute ends. */
 export class ThrottledLog {
   readonly #clock: Clock
   readonly #write: (detail: string, count: number) => void
   #count = 0
+  #detail = ''
   #nextAtMs = -Infinity
+  /** Set while occurrences are held back. */
+  #timer: Timer | undefined
 
   /** `write` receives the latest detail and the number of occurrences since the previous line. */
   constructor(clock: Clock, write: (detail: string, count: number) => void) {
@@ -17,11 +20,20 @@ export class ThrottledLog {
 
   note(detail: string): void {
     this.#count++
-    const nowMs = this.#clock.now()
-    if (nowMs < this.#nextAtMs) return
-    this.#nextAtMs = nowMs + INTERVAL_MS
+    this.#detail = detail
+    const waitMs = this.#nextAtMs - this.#clock.now()
+    if (waitMs <= 0) this.flush()
+    else this.#timer ??= this.#clock.schedule(waitMs, () => this.flush())
+  }
+
+  /** Reports the held-back occurrences now, if there are any. */
+  flush(): void {
     const count = this.#count
+    if (count === 0) return
     this.#count = 0
-    this.#write(detail, count)
+    this.#timer?.cancel()
+    this.#timer = undefined
+    this.#nextAtMs = this.#clock.now() + INTERVAL_MS
+    this.#write(this.#detail, count)
   }
 }

@@ -172,6 +172,31 @@ export interface DeadLetterOrigin {
   readonly source: string
   /** A `DeadLetterReason`, or one that a later release defines. */
   readonly reason: string
+  /** The error of the destination or consumer, if it gave one. It may quote the payload. */
+  readonly error?: string | undefined
+}
+
+/** The dead letters among the oldest messages of some partitions. */
+export interface CauseCounts {
+  /** The number of messages that were read. */
+  readonly examined: number
+  /** `topic` is that of the oldest dead letter with this cause. */
+  readonly causes: readonly (DeadLetterOrigin & { readonly count: number; readonly topic: string })[]
+}
+
+/** A partition to purge. `below` is set from the second step on, so that messages which arrive meanwhile stay. */
+export interface PurgeTarget {
+  readonly id: string
+  readonly below?: number | undefined
+}
+
+export interface PurgeProgress {
+  readonly id: string
+  readonly below: number
+  /** The messages that this step has removed. */
+  readonly purged: number
+  /** True once the removal of all messages below the position `below` is committed. */
+  readonly isDone: boolean
 }
 
 export interface RedriveResult {
@@ -203,9 +228,13 @@ export interface QueueControl {
   delete(name: string): Promise<boolean>
   /** Returns up to `messagesMax` of the first messages in memory from each partition that is open on this node; undefined if none is. */
   look(name: string, messagesMax: number): readonly QueueMessage[] | undefined
+  /** Discards messages for about a second, in those of the partitions that are open on this node. Repeat it until all are done. */
+  purge(name: string, partitions: readonly PurgeTarget[]): Promise<PurgeProgress[]>
+  /** Counts the dead letters in the partitions that are open on this node, as far as they can be read in about a second. */
+  countCauses(name: string): Promise<CauseCounts>
   /**
    * Republishes up to `count` messages, with the queue's `$queue/<name>/` prefix stripped from their topics, and removes them from the
-   * queue. Returns the number republished.
+   * queue, even if they match its filters. Returns the number republished.
    */
   republish(name: string, count: number): Promise<number>
   /** Moves dead letters among the oldest `count` messages back to their source queues. `available`: queues that all nodes route to. */
@@ -278,7 +307,8 @@ export interface QueueConsumer {
  * A consumer's connection to its queue. It follows the queue between nodes and waits if the queue does not exist yet.
  */
 export interface QueueAttachment {
-  settle(message: MessageRef, outcome: Outcome): void
+  /** `error` is kept if the message becomes a dead letter. */
+  settle(message: MessageRef, outcome: Outcome, error?: string): void
   /** The consumer's unacknowledged messages are redelivered to others. */
   close(): void
 }
@@ -317,7 +347,12 @@ export type QueueFrame =
     } & Omit<Delivery, 'needsTopicAck'>)
   | ({ readonly type: 'declined'; readonly attachmentId: number } & MessageRef)
   | { readonly type: 'caught-up'; readonly attachmentId: number; readonly watermarkUs?: number | undefined }
-  | ({ readonly type: 'answer'; readonly attachmentId: number; readonly answer: Outcome } & MessageRef)
+  | ({
+      readonly type: 'answer'
+      readonly attachmentId: number
+      readonly answer: Outcome
+      readonly error?: string | undefined
+    } & MessageRef)
   /**
    * The consumer's node repeats acknowledgements with `finished`; the owner replies `confirmed` once they are on disk.
    */

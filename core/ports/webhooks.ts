@@ -15,7 +15,12 @@ export interface WebhookMember {
    * Stores rejected events in the webhook's default dead-letter queue. Resolves to false if that must be tried again later; the queue
    * detects the events that it already has by `batchId` and their index.
    */
-  deadLetter(webhook: string, batchId: string, events: readonly Uint8Array[]): Promise<boolean>
+  deadLetter(
+    webhook: string,
+    batchId: string,
+    events: readonly Uint8Array[],
+    error?: string,
+  ): Promise<boolean>
 }
 
 /** The events that wait for webhook receivers in a broker's journal (PROTOCOL 19.5). */

@@ -129,7 +129,7 @@ function deadLetterWarnings(counts: Observations['deadLetters']): HealthWarning[
   if (counts === undefined || counts.size === 0) return []
   const queues = [...counts.keys()].sort()
   const total = counts.values().reduce((sum, count) => sum + count)
-  const message = `${counted(total, 'dead letter')} in ${nodeList(queues)}: fix the consumer or destination, then run grapevine queues redrive NAME; grapevine queues delete NAME discards them`
+  const message = `${counted(total, 'dead letter')} in ${nodeList(queues)}: see grapevine queues causes NAME, fix the consumer or destination, then run grapevine queues redrive NAME; grapevine queues purge NAME discards them`
   return [{ ...warningOf('dead-letters', [], message), queues }]
 }
 

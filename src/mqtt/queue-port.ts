@@ -14,7 +14,7 @@ export interface RefusedPublisher {
 
 export interface QueuePort extends QueueTopics {
   /** Stores an MQTT 3 message that has failed at every attempt as a dead letter. Resolves to false if that is not possible now. */
-  storeRefused(publisher: RefusedPublisher, message: Publication): Promise<boolean>
+  storeRefused(publisher: RefusedPublisher, message: Publication, error: string): Promise<boolean>
   /** Called when another node owns the session. Returns true for a partition that must be kept until its messages have been moved. */
   disown(clientId: ClientId): boolean
   /** True while a partition is kept after `disown`. Claiming its name would replace it. */

@@ -14,6 +14,7 @@ import type { Feature } from '../../core/ports/feature.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import type {
+  PurgeTarget,
   QueueChanges,
   QueueControl,
   QueueDeclaration,
@@ -39,6 +40,8 @@ import { ClientQueues } from './clients/client-queues.ts'
 import { PartitionConnections } from './consumers/partition-connections.ts'
 import { OwnedQueues } from './placement/owned-queues.ts'
 import type { QueueDispatcher } from './partition/queue-dispatcher.ts'
+import { countCauses } from './partition/count-causes.ts'
+import { purgePartitions } from './partition/purge-partitions.ts'
 import { QueueSession } from './partition/queue-session.ts'
 import { QueueConnections } from './consumers/queue-connections.ts'
 import { republish, redrive, type RedrivePorts } from './consumers/redrive.ts'
@@ -451,6 +454,14 @@ export class BrokerQueues implements QueueControl, Feature {
   look(name: string, messagesMax: number): readonly QueueMessage[] | undefined {
     const dispatchers = this.#owned?.dispatchersOf(name) ?? []
     return dispatchers.length === 0 ? undefined : dispatchers.flatMap(one => one.monitor.peek(messagesMax))
+  }
+
+  purge(name: string, partitions: readonly PurgeTarget[]): ReturnType<QueueControl['purge']> {
+    return purgePartitions(this.#owned?.dispatchersOf(name) ?? [], partitions)
+  }
+
+  countCauses(name: string): ReturnType<QueueControl['countCauses']> {
+    return countCauses(this.#owned?.dispatchersOf(name) ?? [])
   }
 
   republish(name: string, count: number): Promise<number> {

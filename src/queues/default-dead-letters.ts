@@ -59,14 +59,23 @@ export class DefaultDeadLetters {
   }
 
   /** See `WebhookMember.deadLetter`. */
-  async storeEvents(webhook: string, batchId: string, events: readonly Uint8Array[]): Promise<boolean> {
-    const letters = events.map((event, index) => webhookLetterOf(webhook, `${batchId} ${index}`, event))
+  async storeEvents(
+    webhook: string,
+    batchId: string,
+    events: readonly Uint8Array[],
+    error?: string,
+  ): Promise<boolean> {
+    const letters = events.map((event, index) =>
+      webhookLetterOf(webhook, `${batchId} ${index}`, event, error),
+    )
     return (await Promise.all(letters.map(letter => this.store(letter)))).every(Boolean)
   }
 
   /** See `QueuePort.storeRefused`. */
-  storeRefused(publisher: RefusedPublisher, message: Publication): Promise<boolean> {
-    return this.store(refusedLetterOf(publisher, message, newNonce(this.#ports.random))).catch(() => false)
+  storeRefused(publisher: RefusedPublisher, message: Publication, error: string): Promise<boolean> {
+    return this.store(refusedLetterOf(publisher, message, error, newNonce(this.#ports.random))).catch(
+      () => false,
+    )
   }
 
   async #prepare(name: string): Promise<boolean> {

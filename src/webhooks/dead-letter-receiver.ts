@@ -18,6 +18,11 @@ export function webhookOfRejected(backlog: string): string | undefined {
   return backlog.endsWith(SUFFIX) ? backlog.slice(0, -SUFFIX.length) : undefined
 }
 
+/** Returns a batch for the second backlog. Its id, which stays with it on disk and on other members, also holds the receiver's status. */
+export function rejectedBatchOf({ id, events }: Batch, status: number): Batch {
+  return { id: `${id}:${status}`, events }
+}
+
 export class DeadLetterReceiver implements Receiver {
   readonly delayMs = 0
   failures = 0
@@ -30,7 +35,9 @@ export class DeadLetterReceiver implements Receiver {
 
   async post({ id, events }: Batch, member: WebhookMember): Promise<Outcome> {
     const letters = events.filter(event => !isLossReport(event))
-    this.isFailing = !(await member.deadLetter(this.#webhook, id, letters).catch(() => false))
+    const [, status] = id.split(':')
+    const error = status && `answered with HTTP ${status}`
+    this.isFailing = !(await member.deadLetter(this.#webhook, id, letters, error).catch(() => false))
     if (!this.isFailing) return 'accepted'
     this.failures++
     return 'failed'

@@ -13,6 +13,7 @@ import { within } from '../../core/promises.ts'
 import { BacklogLimit, type LimitCapacity } from './backlog-limit.ts'
 import type { BacklogTransfer, Offer } from './backlog-transfer.ts'
 import { BatchSize } from './batch-size.ts'
+import { rejectedBatchOf } from './dead-letter-receiver.ts'
 import { isLossReport, type Batch, type StoredEvent } from './stored-events.ts'
 import { WebhookBacklog, type BacklogPorts } from './webhook-backlog.ts'
 import type { Receiver } from './webhook-receiver.ts'
@@ -166,6 +167,7 @@ export class WebhookTarget {
   #close(): void {
     const { count } = this.backlog
     this.#phase = 'stopped'
+    this.#rejectionLog.flush()
     this.backlog.close()
     this.receiver?.close()
     if (count > 0)
@@ -262,7 +264,8 @@ export class WebhookTarget {
   async #deadLetter(batch: Batch, status: number): Promise<boolean> {
     const events = batch.events.filter(event => !isLossReport(event))
     if (events.length > 0) {
-      if (!(await this.#ports.setAside(this.name, { id: batch.id, events }))) return false
+      if (!(await this.#ports.setAside(this.name, rejectedBatchOf({ id: batch.id, events }, status))))
+        return false
       this.stats.rejected += events.length
       this.#rejectionLog.note(`answered with HTTP ${status}`)
     }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
-import { redactedText, redactedView, withStoredValues } from '../../src/admin/routes/connector-redaction.ts'
+import { redactedText } from '../../core/logging/inline-values.ts'
+import { redactedView, withStoredValues } from '../../src/admin/routes/connector-redaction.ts'
 import { connectorSchema } from '../../src/connectors/types/connector-types.ts'
 import type { ConnectorView } from '../../src/schemas/admin/connectors.ts'
 

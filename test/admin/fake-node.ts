@@ -546,6 +546,8 @@ const noQueues: QueueControl = {
   resize: () => Promise.resolve('unknown'),
   delete: () => Promise.resolve(false),
   look: () => [],
+  countCauses: () => Promise.resolve({ examined: 0, causes: [] }),
+  purge: () => Promise.resolve([]),
   republish: () => Promise.resolve(0),
   redrive: () => Promise.resolve({ redriven: 0, remaining: 0 }),
 }

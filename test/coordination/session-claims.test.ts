@@ -225,7 +225,7 @@ describe('SessionClaims', () => {
     )
     assert.deepEqual(logged, [
       ['x', '1'],
-      ['z', '2'],
+      ['y', '1'],
     ])
   })
 

@@ -119,7 +119,7 @@ describe('per-session subscription limits', () => {
     assert.deepEqual(harness.warnings[1]?.fields, {
       event: 'client.subscription-limit',
       clientId: 'greedy',
-      count: 6,
+      count: 5,
     })
   })
 })

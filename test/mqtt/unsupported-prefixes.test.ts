@@ -19,7 +19,7 @@ describe('A topic prefix that requests an unsupported feature, with mqtt.onUnsup
       const topics = ['$delayed/5/a', '$delayed/5/b', '$delayed/5/c']
       for (const topic of topics) {
         client.send({ cmd: 'publish', topic, payload: 'x', qos, dup: false, retain: false, messageId: 2 })
-        await harness.clock.advance(40_000)
+        await harness.clock.advance(25_000)
       }
       assert.deepEqual(
         client.of('publish').map(({ topic }) => topic),

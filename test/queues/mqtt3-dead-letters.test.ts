@@ -12,6 +12,7 @@ import { defaults } from '../sim/support/queue-stage.ts'
 
 const DEAD = 'mqtt3.refused.dead-letters'
 const BAD = 'not JSON'
+const ERROR = 'rejected by the rule parse: json == 0: the payload is not JSON'
 const FAILING_RULE = { name: 'parse', filters: ['in/#'], drop: true, where: 'json == 0' }
 
 describe('An MQTT 3 message that fails at every attempt', function () {
@@ -62,7 +63,7 @@ describe('An MQTT 3 message that fails at every attempt', function () {
       node.crash('killed')
       await cluster.pass(20)
       assert.partialDeepStrictEqual(lettersIn(DEAD), [
-        { deadLetter: { source: 'mqtt3/refused', reason: 'failed' } },
+        { deadLetter: { source: 'mqtt3/refused', reason: 'failed', error: ERROR } },
       ])
       const backend = await cluster.subscribe(node)
       assert.deepEqual([await redrive(), lettersIn(DEAD).length], [0, 1])

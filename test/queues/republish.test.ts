@@ -5,6 +5,19 @@ import { Stage } from '../sim/support/queue-stage.ts'
 describe('republishing a queue', function () {
   this.timeout(120_000)
 
+  for (const partitions of [1, 3])
+    it(`removes the messages that match its own filter, from ${partitions} partition(s)`, async () => {
+      const stage = await new Stage(1).boot()
+      await stage.declare({ name: 'own', filters: ['topic'], partitions })
+      await stage.declare({ name: 'other', filters: ['topic'] })
+      const node = stage.ownerOf('other')
+      await stage.publish(node, 'own', 6)
+      const [count] = await Promise.all([node.broker!.features.queues.republish('own', 6), stage.pass(20)])
+      const all = stage.world.nodes.flatMap(({ broker }) => broker?.features.queues.here() ?? [])
+      const filled = all.filter(({ messages }) => messages > 0).map(({ name, messages }) => [name, messages])
+      assert.deepEqual([count, filled], [6, [['other', 6]]])
+    })
+
   it('gives other queues each message once if it is interrupted and repeated', async () => {
     const stage = await new Stage(1).boot()
     await stage.declare({ name: 'parked' })

@@ -1,9 +1,4 @@
-import {
-  queueOps,
-  type QueueView,
-  type RedriveView,
-  type RepublishView,
-} from '../../../src/schemas/admin/queues.ts'
+import { queueOps, type QueueView, type RepublishView } from '../../../src/schemas/admin/queues.ts'
 import type { Unit } from '../../../src/config/quantity.ts'
 import {
   addAdminOptions,
@@ -13,7 +8,13 @@ import {
   type AdminArguments,
 } from '../../admin/admin-options.ts'
 import { say, UsageError } from '../../errors.ts'
-import { renderRepublish, renderQueue, renderQueues, renderRedrive } from '../../views/queues-view.ts'
+import {
+  renderCauses,
+  renderRepublish,
+  renderQueue,
+  renderQueues,
+  renderRedrive,
+} from '../../views/queues-view.ts'
 import { counted } from '../../../core/plural.ts'
 import { defineCommand, TEXT, withLists } from '../../define-command.ts'
 import { printResult, setExitCode } from '../../io.ts'
@@ -21,12 +22,23 @@ import { printResult, setExitCode } from '../../io.ts'
 export const queuesCommand = defineCommand({
   command: 'queues [action] [name]',
   describe:
-    'Durable queues: list, show, create, update, resize or delete; redrive dead letters to their source queues, or republish them',
+    'Durable queues: list, show, create, update, resize, purge or delete; count dead letters by cause, redrive them to their source queues, or republish them',
   builder: yargs =>
     withLists(addAdminOptions(yargs), ['filter'])
       .positional('action', {
         type: 'string',
-        choices: ['list', 'show', 'create', 'update', 'resize', 'redrive', 'republish', 'delete'],
+        choices: [
+          'list',
+          'show',
+          'create',
+          'update',
+          'resize',
+          'causes',
+          'redrive',
+          'republish',
+          'purge',
+          'delete',
+        ],
         default: 'list',
       })
       .positional('name', { type: 'string', describe: 'queue name; consumers subscribe to $queue/NAME' })
@@ -95,6 +107,14 @@ export const queuesCommand = defineCommand({
         throw new UsageError('queues resize changes only --partitions; use queues update for other options')
       if (typeof partitions !== 'number') throw new UsageError('queues resize needs --partitions')
       printChanged(argv, await client.call(queueOps.resize, { name, partitions }))
+    } else if (action === 'causes') {
+      printResult(argv, await client.call(queueOps.causes, { name }), renderCauses)
+    } else if (action === 'purge') {
+      // A user who adds --filter expects the other messages to stay.
+      if (Object.values(optionsOf({ ...argv }, null)).some(value => value !== undefined))
+        throw new UsageError('queues purge discards all messages of the queue, and takes no queue options')
+      const view = await client.call(queueOps.purge, { name })
+      printMoved(argv, view, ({ purged }) => `discarded ${counted(purged, 'message')} from queue ${name}`)
     } else if (action === 'redrive') {
       printMoved(argv, await client.call(queueOps.redrive, { name }), renderRedrive)
     } else if (action === 'republish') {
@@ -116,8 +136,8 @@ function printChanged(argv: AdminArguments, view: QueueView): void {
     say('the change is stored, but not every node has applied it yet; see grapevine nodes')
 }
 
-/** Prints the result of a redrive or republish, and fails the command if it left messages behind. */
-function printMoved<View extends RepublishView | RedriveView>(
+/** Prints the result of a redrive, republish or purge, and fails the command if it left messages behind. */
+function printMoved<View extends Pick<RepublishView, 'remaining' | 'unreachablePartitions'>>(
   argv: AdminArguments,
   view: View,
   render: (view: View) => string,

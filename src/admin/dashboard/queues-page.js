@@ -1,10 +1,11 @@
 // @ts-check
-/** @import { QueueLookView, QueuesView, QueueView, RedriveView, RepublishView } from '../../schemas/admin/queues.ts' */
+/** @import { PurgeView, QueueLookView, QueuesView, QueueView, RedriveView, RepublishView } from '../../schemas/admin/queues.ts' */
 /** @import { Page } from './page.js' */
 import { button, confirmed } from './actions.js'
 import { itemButton, param, setParams } from './address.js'
 import { ask } from './api.js'
 import { operatorControls } from './caller.js'
+import { causesOf } from './dead-letter-causes.js'
 import {
   amount,
   connectorLink,
@@ -14,6 +15,7 @@ import {
   missingData,
   missingItem,
   untrusted,
+  untrustedText,
   table,
   timeOfDay,
 } from './dom.js'
@@ -144,6 +146,7 @@ export function queuesPage(main) {
               isSilent ? 'unresponsive' : isReader ? 'read-only' : '',
             ]),
           ),
+      ...(hasDeadLetters ? await causesOf(name, status?.messages ?? 0) : []),
       messages.length === 0
         ? element('p', {}, status?.messages === 0 ? 'The queue is empty.' : 'No message could be read.')
         : table(
@@ -155,7 +158,7 @@ export function queuesPage(main) {
               attempts,
               deadLetter === undefined
                 ? state.replace('-', ' ')
-                : untrusted(`${state.replace('-', ' ')}; from ${deadLetter.source}: ${deadLetter.reason}`),
+                : untrustedText(`${state.replace('-', ' ')}; ${originText(deadLetter)}`),
             ]),
           ),
       isConnector === true
@@ -170,6 +173,8 @@ export function queuesPage(main) {
             hasDeadLetters ? button('Redrive dead letters', () => redrive(name)) : '',
             ' ',
             button('Republish all messages', () => putBack(name)),
+            ' ',
+            button('Purge the queue', () => purge(name)),
             ' ',
             button('Delete the queue', () => remove(name)),
           ),
@@ -187,7 +192,8 @@ export function queuesPage(main) {
 
   /** @param {string} name */
   async function putBack(name) {
-    const question = 'Republish every message to its original topic, and remove it from this queue?'
+    const question =
+      'Republish every message to its original topic, and remove it from this queue? Subscribers and other queues of those topics receive it again.'
     if (!(await confirmed(question, 'Republish', name))) return
     /** @type {RepublishView} */
     const result = await ask(`api/v1/queues/${name}/republish`, { method: 'POST', body: {} })
@@ -195,6 +201,16 @@ export function queuesPage(main) {
     const what = published === 1 ? '1 message was' : `${amount(published)} messages were`
     const rest = remaining === 0 ? '' : `, ${amount(remaining)} remaining`
     report(`${what} republished${rest}.${unreachableText(result)}`)
+  }
+
+  /** @param {string} name */
+  async function purge(name) {
+    const question =
+      'Discard every message in this queue, including those that consumers have not acknowledged? The queue itself stays.'
+    if (!(await confirmed(question, 'Purge', name))) return
+    /** @type {PurgeView} */
+    const result = await ask(`api/v1/queues/${name}/purge`, { method: 'POST', body: {} })
+    report(`${counted(result.purged, 'message')} discarded.${unreachableText(result)}`)
   }
 
   /** @param {string} name */
@@ -211,6 +227,11 @@ export function queuesPage(main) {
   }
 
   return { update }
+}
+
+/** @param {NonNullable<QueueLookView['messages'][number]['deadLetter']>} origin */
+function originText({ source, reason, error }) {
+  return `from ${source}: ${reason}${error === undefined ? '' : `: ${error}`}`
 }
 
 /** @param {Pick<RedriveView, 'unreachablePartitions'>} result */

@@ -1,23 +1,16 @@
-/**
- * A definition names its secrets' files, but an operator may also have put a credential in an HTTP sink's `headers` or `url`.
- * These inline values are hidden from viewers, and from operators on request. They are restored when the definition is applied again.
- */
+/** Hides a definition's inline values from viewers, and from operators on request. They are restored when the definition is applied again. */
 import { isDeepStrictEqual } from 'node:util'
-import { isPublicPlace, mapUrlValues, REDACTED, type ValueMapper } from '../../../core/logging/redaction.ts'
+import {
+  inlineValues,
+  mapInlineValues,
+  redactedText,
+  type InlineDefinition,
+} from '../../../core/logging/inline-values.ts'
+import { isPublicPlace, REDACTED } from '../../../core/logging/redaction.ts'
 import type { ConnectorDefinition } from '../../../core/ports/queues.ts'
 import type { ConnectorPartitionView, ConnectorView } from '../../schemas/admin/connectors.ts'
 import { refuse } from '../admin-error.ts'
 import { withoutPayloadExcerpts } from './payload-excerpts.ts'
-
-interface Definition {
-  readonly type: string
-  readonly url?: string
-  readonly headers?: Readonly<Record<string, string>>
-  readonly tls?: object
-}
-
-/** A shorter value would match unrelated parts of an error text. */
-const QUOTED_LENGTH_MIN = 6
 
 export function redactedView(view: ConnectorView): ConnectorView {
   // An error from another revision may quote values that the definition no longer has.
@@ -45,20 +38,11 @@ export function withoutResponseBody(partition: ConnectorPartitionView): Connecto
   return { ...partition, lastError: { ...lastError, text } }
 }
 
-export function redactedDefinition<T extends Definition>(definition: T): T {
+export function redactedDefinition<T extends InlineDefinition>(definition: T): T {
   return mapInlineValues(definition, (value, place) => (isPublicPlace(place) ? value : REDACTED))
 }
 
-/** An error text includes the destination's response, which may quote the request. */
-export function redactedText(text: string, definition: Definition): string {
-  return inlineValues(definition)
-    .filter(({ place }) => !isPublicPlace(place))
-    .flatMap(({ value }) => [value, ...value.split(' '), ...new URLSearchParams(`=${value}`).values()])
-    .filter(quoted => quoted.length >= QUOTED_LENGTH_MIN)
-    .reduce((rest, quoted) => rest.replaceAll(quoted, REDACTED), text)
-}
-
-export function hasPlaceholder(definition: Definition): boolean {
+export function hasPlaceholder(definition: InlineDefinition): boolean {
   return inlineValues(definition).some(({ value }) => value.includes(REDACTED))
 }
 
@@ -84,28 +68,7 @@ export function withStoredValues(
   return restored
 }
 
-function destinationOf({ url, tls, headers = {} }: Definition): unknown[] {
+function destinationOf({ url, tls, headers = {} }: InlineDefinition): unknown[] {
   const host = Object.entries(headers).filter(([name]) => /^host$/i.test(name))
   return [url?.split('?')[0], tls, host]
-}
-
-function inlineValues(definition: Definition): { value: string; place: string }[] {
-  const found: ReturnType<typeof inlineValues> = []
-  mapInlineValues(definition, (value, place) => {
-    found.push({ value, place })
-    return value
-  })
-  return found
-}
-
-function mapInlineValues<T extends Definition>(definition: T, map: ValueMapper): T {
-  const { type, url = '', headers } = definition
-  if (type !== 'http') return definition
-  const mapHeader = ([name, value]: [string, string]) =>
-    [name, map(value, `header ${name.toLowerCase()}`)] as const
-  return {
-    ...definition,
-    url: mapUrlValues(url, map),
-    ...(headers && { headers: Object.fromEntries(Object.entries(headers).map(mapHeader)) }),
-  }
 }

@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { ConnectorStatus } from '../../../core/ports/connectors.ts'
 import type { ConnectorDefinition, QueueControl, QueueDeclaration } from '../../../core/ports/queues.ts'
+import { redactedText } from '../../../core/logging/inline-values.ts'
 import { isDelay } from '../../../core/queues/delay-queue.ts'
 import { partsOf } from '../../../core/queues/queue-partitions.ts'
 import { topicFilterFault } from '../../../core/topic.ts'
@@ -19,13 +20,7 @@ import type { Fields } from '../../schemas/admin/operation.ts'
 import type { AdminApi, NodePorts } from '../admin-api.ts'
 import { checkTopic, refuse, refuseIssues } from '../admin-error.ts'
 import type { AskMembers } from '../ask-members.ts'
-import {
-  hasPlaceholder,
-  redactedText,
-  redactedView,
-  withoutResponseBody,
-  withStoredValues,
-} from './connector-redaction.ts'
+import { hasPlaceholder, redactedView, withoutResponseBody, withStoredValues } from './connector-redaction.ts'
 import { overflowOf } from './queue-views.ts'
 
 const ROUTED_TIMEOUT_MS = 5000

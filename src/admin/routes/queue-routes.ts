@@ -1,10 +1,13 @@
 import { setTimeout as delay } from 'node:timers/promises'
+import { totals } from '../../schemas/admin/common-schemas.ts'
 import { queueOps, queueUpdateSchema, type QueueView } from '../../schemas/admin/queues.ts'
 import { queueSchema } from '../../schemas/queue-schema.ts'
 import type { AdminApi, NodePorts } from '../admin-api.ts'
 import { refuse, refuseIssues } from '../admin-error.ts'
 import type { AskMembers } from '../ask-members.ts'
+import { purgeQueue } from './queue-purge.ts'
 import {
+  causesShownTo,
   isComplete,
   messageViewOf,
   overflowOf,
@@ -121,12 +124,48 @@ export function addQueueRoutes(api: AdminApi, { source, queues }: NodePorts): vo
       messages: shownTo(caller, queues.look(name, PEEK_MAX)?.map(messageViewOf) ?? fail('unknown')),
     }),
     async messages({ name }, { ask, caller }) {
-      const { nodeId, partitions } = (await statusOf(name, ask)) ?? fail('unknown')
-      const owners = partitions.map(partition => partition.nodeId)
-      const { views } = await ask(queueOps.messagesHere, { name }, owners)
+      const status = (await statusOf(name, ask)) ?? fail('unknown')
+      const { views } = await ask(queueOps.messagesHere, { name }, ownersOf(status))
       const messages = views.flatMap(view => view.messages).sort((a, b) => a.position - b.position)
       // An owner that runs release 0.7.0 sends payloads to viewers too.
-      return { nodeId, messages: shownTo(caller, messages.slice(0, PEEK_MAX)) }
+      return { nodeId: status.nodeId, messages: shownTo(caller, messages.slice(0, PEEK_MAX)) }
+    },
+    async causesHere({ name }, { caller }) {
+      const { examined, causes } = await queues.countCauses(name)
+      return { examined, causes: causesShownTo(caller, causes) }
+    },
+    async causes({ name }, { ask, caller }) {
+      const status = (await statusOf(name, ask)) ?? fail('unknown')
+      const { views } = await ask(queueOps.causesHere, { name }, ownersOf(status))
+      const causes = causesShownTo(
+        caller,
+        views.flatMap(view => view.causes),
+      )
+      return {
+        messages: status.messages,
+        ...totals(views, 'examined'),
+        causes,
+        ...unreachableOf(name, status),
+      }
+    },
+    async purgeHere({ name, partitions }) {
+      checkChangeable(name)
+      return { partitions: await queues.purge(name, partitions) }
+    },
+    purge({ name }, { ask }) {
+      checkChangeable(name)
+      if (find(name) === undefined) fail('undeclared')
+      return purgeQueue(
+        () => find(name),
+        async partitions => {
+          const { views } = await ask(
+            queueOps.purgeHere,
+            { name, partitions },
+            ownersOf(await statusOf(name, ask)),
+          )
+          return views.flatMap(view => view.partitions)
+        },
+      )
     },
     async republish({ name }, { ask }) {
       checkChangeable(name)
@@ -148,6 +187,10 @@ export function addQueueRoutes(api: AdminApi, { source, queues }: NodePorts): vo
       return (await queues.delete(name)) ? { deleted: name } : fail('unknown')
     },
   })
+}
+
+function ownersOf(status: QueueView['status'] | undefined): string[] {
+  return status?.partitions.map(({ nodeId }) => nodeId) ?? []
 }
 
 function fail(reason: keyof typeof REFUSALS): never {

@@ -1,9 +1,16 @@
 import { isUtf8 } from 'node:buffer'
 import { StringDecoder } from 'node:string_decoder'
-import type { QueueDeclaration, QueueMessage } from '../../../core/ports/queues.ts'
+import { REDACTED } from '../../../core/logging/redaction.ts'
+import type {
+  CauseCounts,
+  DeadLetterOrigin,
+  QueueDeclaration,
+  QueueMessage,
+} from '../../../core/ports/queues.ts'
+import { CauseTally } from '../../../core/queues/cause-tally.ts'
 import { partsOf, sumCounters } from '../../../core/queues/queue-partitions.ts'
 import { totals } from '../../schemas/admin/common-schemas.ts'
-import type { QueueLookView, QueuesHereView, QueueView } from '../../schemas/admin/queues.ts'
+import type { CausesView, QueueLookView, QueuesHereView, QueueView } from '../../schemas/admin/queues.ts'
 import type { Caller } from '../callers.ts'
 
 /** Maximum payload bytes per message in a response. */
@@ -124,11 +131,31 @@ export function messageViewOf({ publication, ...rest }: QueueMessage): QueueLook
   }
 }
 
-/** Only operators get payloads. */
+/** Adds up the causes. For a viewer, those that differ only in their errors become one. */
+export function causesShownTo(
+  caller: Caller | undefined,
+  causes: CauseCounts['causes'],
+): CausesView['causes'] {
+  const tally = new CauseTally()
+  for (const cause of causes) tally.add(caller?.role === 'operator' ? cause : withoutError(cause))
+  return tally.list()
+}
+
+function withoutError<Origin extends DeadLetterOrigin>(origin: Origin): Origin {
+  return origin.error === undefined ? origin : { ...origin, error: REDACTED }
+}
+
+/** Only operators get payloads, and errors, which may quote them. */
 export function shownTo(
   caller: Caller | undefined,
   messages: QueueLookView['messages'],
 ): QueueLookView['messages'] {
   if (caller?.role === 'operator') return messages
-  return messages.map(message => ({ ...message, payload: '', encoding: 'text', withheld: true }))
+  return messages.map(message => ({
+    ...message,
+    ...(message.deadLetter && { deadLetter: withoutError(message.deadLetter) }),
+    payload: '',
+    encoding: 'text',
+    withheld: true,
+  }))
 }

@@ -120,10 +120,10 @@ export class DelayScheduler {
         { event: 'delay.dropped', connector, total: this.#droppedCount },
       ),
     )
-    this.#withdrawnLog = new ThrottledLog(clock, queue =>
+    this.#withdrawnLog = new ThrottledLog(clock, (queue, count) =>
       logger.warn(
         "delayed messages became dead letters, because the key of their publishers' tokens is no longer trusted; unless that key has leaked, redrive the queue",
-        { event: 'delay.key-withdrawn', connector: definition.name, queue },
+        { event: 'delay.key-withdrawn', connector: definition.name, queue, count },
       ),
     )
     this.#consumer = {
@@ -135,7 +135,7 @@ export class DelayScheduler {
       deliver: delivery => {
         if (isEnvelopeTopic(delivery.publication.topic)) this.#add(delivery)
         // Anything else is a dead letter of a queue that names this connector, so a client may have written its header.
-        else clock.defer(() => dispatcher.settle(this.#consumer, delivery, 'reject'))
+        else clock.defer(() => dispatcher.settle(this.#consumer, delivery, 'reject', 'not a delayed message'))
         return true
       },
     }
@@ -320,7 +320,8 @@ export class DelayScheduler {
     if (outcome === 'reject') this.#withdrawnLog.note(deadLetters ?? defaultDeadLettersOf(name))
     this.#overdue.delete(message)
     if (usage !== undefined) this.#tenants.remove(usage, queuedBytes(delivery.publication))
-    this.dispatcher.settle(this.#consumer, delivery, outcome)
+    const error = outcome === 'reject' ? "the key of the publisher's token is no longer trusted" : undefined
+    this.dispatcher.settle(this.#consumer, delivery, outcome, error)
   }
 
   /** Resolves to the number of discarded messages once that is stored, or to undefined if the scheduler stops first. */

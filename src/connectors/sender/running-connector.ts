@@ -1,5 +1,6 @@
 /** Runs a connector on one partition that is open on this node, by wiring up the queue, the sender and the driver. */
 import { SENDER_MESSAGES_MAX } from '../../../core/queues/connector-queue.ts'
+import { redactedText } from '../../../core/logging/inline-values.ts'
 import { isBridge } from '../../../core/ports/bridges.ts'
 import type {
   ConnectorAdapters,
@@ -88,8 +89,7 @@ export class RunningConnector {
         open: async events => (await this.loader.load()).open(events),
         messageOf: delivery => this.#messageOf(delivery),
         discards: delivery => this.#discards(delivery),
-        settle: (delivery, rejection) =>
-          dispatcher.settle(this.#consumer, delivery, this.#outcomeOf(delivery, rejection)),
+        settle: (delivery, rejection) => this.#settle(delivery, rejection),
         requestMore: () => dispatcher.flush(),
         redact: text => this.loader.redact(text),
       },
@@ -128,11 +128,15 @@ export class RunningConnector {
     this.dispatcher.detach(this.#consumer)
   }
 
-  /** A message with an expiry is not retried from the dead-letter queue, because it loses the expiry there. */
-  #outcomeOf({ publication }: Delivery, rejection: SendFailure | undefined): 'done' | 'reject' | 'failed' {
-    if (rejection === undefined) return 'done'
-    const mayRetry = this.definition.deadLetters === undefined && publication.expiresAtMs === undefined
-    return mayRetry && rejection.outcome === 'failed' ? 'failed' : 'reject'
+  #settle(delivery: Delivery, rejection: SendFailure | undefined): void {
+    if (rejection === undefined) return this.dispatcher.settle(this.#consumer, delivery, 'done')
+    // A message with an expiry is not retried from the dead-letter queue, because it loses the expiry there.
+    const mayRetry =
+      this.definition.deadLetters === undefined && delivery.publication.expiresAtMs === undefined
+    const outcome = mayRetry && rejection.outcome === 'failed' ? 'failed' : 'reject'
+    // MQTT clients may read the dead letter, so it must not quote the definition's inline values either.
+    const error = this.loader.redact(redactedText(rejection.error, this.definition))
+    this.dispatcher.settle(this.#consumer, delivery, outcome, error)
   }
 
   async #tryOnce(message: Delivery): Promise<boolean> {

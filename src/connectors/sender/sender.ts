@@ -142,6 +142,8 @@ export class Sender {
   /** Stops sending and closes the connection. Unsettled messages stay in the queue. */
   stop(): void {
     this.#isStopped = true
+    this.#failureLog.flush()
+    this.#rejectionLog.flush()
     this.#sweepTimer.cancel()
     this.#pause?.cancel()
     this.#wake?.cancel()
@@ -305,7 +307,9 @@ export class Sender {
     // An open connection resets the backoff only well after the last error. Otherwise the delay would never grow for a destination that
     // disconnects at once.
     if (clock.wallNow() - (this.#lastError?.atMs ?? 0) > 2 * BACKOFF_MS_MAX) this.#backoff.reset()
-    if (this.#isFailureLogged) logger.info('connector is sending again', { event: 'connector.recovered' })
+    if (!this.#isFailureLogged) return
+    this.#failureLog.flush()
+    logger.info('connector is sending again', { event: 'connector.recovered' })
     this.#isFailureLogged = false
   }
 

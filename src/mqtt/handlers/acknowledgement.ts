@@ -1,7 +1,7 @@
 import { protocolError, reason } from '../reason-codes.ts'
 import type { Session } from '../session/session.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'
-import { readAcknowledgement } from '../wire/acknowledgement-codec.ts'
+import { readAcknowledgement, reasonStringOf } from '../wire/acknowledgement-codec.ts'
 import { packetType, type PacketFault } from '../wire/packet-types.ts'
 import type { Connection } from './connection.ts'
 
@@ -25,7 +25,9 @@ export function handleAcknowledgement(
     return 'retry'
   }
   if (connection.backlog?.takeApplied(type) === true) return 'continue'
-  return applyAcknowledgement(connection, session, type, read & 0xffff, read >> 16) ?? 'continue'
+  const reasonCode = read >> 16
+  const error = reasonCode >= 0x80 ? reasonStringOf(bytes, bodyStart, end, type) : undefined
+  return applyAcknowledgement(connection, session, type, read & 0xffff, reasonCode, error) ?? 'continue'
 }
 
 /** Advances the exchange that the acknowledgement belongs to. A fault leaves the session unchanged. */
@@ -35,6 +37,7 @@ export function applyAcknowledgement(
   type: number,
   packetId: number,
   reasonCode: number,
+  error?: string,
 ): PacketFault | undefined {
   const { success, packetIdentifierNotFound } = reason
   if (type !== packetType.pubrel) connection.unresponsiveMs = 0
@@ -42,7 +45,7 @@ export function applyAcknowledgement(
     case packetType.puback:
       session.noteResponse(packetId, 1, reasonCode)
       if (
-        session.queueDeliveries?.answered(packetId, reasonCode) !== true &&
+        session.queueDeliveries?.answered(packetId, reasonCode, error) !== true &&
         !session.acknowledge(packetId, 1)
       )
         return unexpectedAcknowledgement('PUBACK')

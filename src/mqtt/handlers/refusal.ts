@@ -53,7 +53,7 @@ async function deadLetter(
   const target = delayTargetOf(message.topic)
   if (target !== undefined && rights?.mayWrite(target, message.qos, message.retain) === false) return
   slot.expect()
-  const isStored = await services.queues?.storeRefused(connection, message)
+  const isStored = await services.queues?.storeRefused(connection, message, detail)
   if (isStored === true) services.failedPublishes.deadLettered(clientId, message.topic)
   else disconnectUnacknowledged(connection, slot, reason.serverBusy, detail)
   slot.settle()

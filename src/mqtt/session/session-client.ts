@@ -92,8 +92,8 @@ export interface SessionClient {
 
 /** The messages from durable queues that a client holds. They use the session's packet identifiers, but are not in its queue. */
 export interface QueueDeliveries {
-  /** Handles a PUBACK. Returns false if the packet identifier does not belong to a queue message. */
-  answered(packetId: number, reasonCode: number): boolean
+  /** Handles a PUBACK, whose Reason String is `error`. Returns false if the packet identifier does not belong to a queue message. */
+  answered(packetId: number, reasonCode: number, error?: string): boolean
   /** Sends queue messages that wait for the in-flight window. Called after each acknowledgement, and after a suspension. */
   sendWaiting(): void
   /** Frees the packet identifiers of the queue messages. The session does not retransmit those messages on the next connection. */

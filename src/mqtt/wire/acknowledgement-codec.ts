@@ -1,6 +1,7 @@
 import { malformed, protocolError, reason } from '../reason-codes.ts'
 import { packetType, type PacketFault, type ProtocolVersion } from './packet-types.ts'
-import { readVarint, uint16, walkProperties } from './properties.ts'
+import { property, readVarint, uint16, walkProperties, walkPropertyBlock } from './properties.ts'
+import { decodeUtf8 } from './utf8.ts'
 
 /**
  * Reads the body of PUBACK, PUBREC, PUBREL or PUBCOMP, which share a layout (MQTT 5 sections 3.4–3.7). Returns the
@@ -28,6 +29,20 @@ export function readAcknowledgement(
     if (fault !== undefined) return fault
   }
   return (reasonCode << 16) | packetId
+}
+
+/** Returns the Reason String of a packet that `readAcknowledgement` has accepted. */
+export function reasonStringOf(
+  bytes: Uint8Array,
+  bodyStart: number,
+  end: number,
+  type: number,
+): string | undefined {
+  let text: string | undefined
+  walkPropertyBlock(bytes, bodyStart + 3, end, type, (id, _bytes, _start, valueStart, valueEnd) => {
+    if (id === property.reasonString) text = decodeUtf8(bytes, valueStart + 2, valueEnd)
+  })
+  return text
 }
 
 /** True if the type allows this reason code [MQTT-3.4.2-1] [MQTT-3.5.2-1] [MQTT-3.6.2-1] [MQTT-3.7.2-1]. */

@@ -1,4 +1,6 @@
 import type { NodeId } from '../../../core/ids.ts'
+import { limits } from '../../../core/limits.ts'
+import { printable } from '../../../core/logging/printable.ts'
 import type {
   StreamStart,
   Outcome,
@@ -81,8 +83,12 @@ export class ClientConsumer implements QueueConsumer, DeliveryOwner {
     return true
   }
 
-  answered(delivery: MessageRef, reasonCode: number | undefined): void {
-    this.#attachment.settle(delivery, outcomeOf(reasonCode))
+  answered(delivery: MessageRef, reasonCode: number | undefined, error?: string): void {
+    this.#attachment.settle(
+      delivery,
+      outcomeOf(reasonCode),
+      error && printable(error, limits.deadLetterErrorLengthMax),
+    )
   }
 
   /** Called when the connection, the subscription or the permission ends. */

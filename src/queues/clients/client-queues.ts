@@ -131,8 +131,8 @@ export class ClientQueues implements QueuePort {
     return queuedBytes(message) > Math.ceil(queue.maxBytes / (queue.partitions ?? 1))
   }
 
-  storeRefused(publisher: RefusedPublisher, message: Publication): Promise<boolean> {
-    return this.#ports.deadLetters.storeRefused(publisher, message)
+  storeRefused(publisher: RefusedPublisher, message: Publication, error: string): Promise<boolean> {
+    return this.#ports.deadLetters.storeRefused(publisher, message, error)
   }
 
   holdConsumers({ clientId, client }: Session): () => void {

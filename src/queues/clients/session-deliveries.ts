@@ -4,11 +4,13 @@ import { packetIdOf, type QueuedMessage } from '../../mqtt/session/delivery-queu
 import type { Session } from '../../mqtt/session/session.ts'
 import type { QueueDeliveries } from '../../mqtt/session/session-client.ts'
 
+const TOO_LARGE = "the message exceeds the consumer's Maximum Packet Size"
+
 /** A client's subscription to a queue. */
 export interface DeliveryOwner {
   readonly subscriptionIdentifiers: readonly number[]
   /** `reasonCode` comes from the PUBACK or the acknowledgement topic; undefined if the message exceeds the client's Maximum Packet Size. */
-  answered(delivery: MessageRef, reasonCode: number | undefined): void
+  answered(delivery: MessageRef, reasonCode: number | undefined, error?: string): void
 }
 
 /** A queue message delivered to one subscription. */
@@ -55,13 +57,13 @@ export class SessionDeliveries implements QueueDeliveries {
     if (this.#waiting.length > 0 || !this.#send(message)) this.#waiting.push(message)
   }
 
-  answered(packetId: number, reasonCode: number): boolean {
+  answered(packetId: number, reasonCode: number, error?: string): boolean {
     const sent = this.#awaitingPuback.get(packetId)
     if (sent === undefined) return false
     this.#awaitingPuback.delete(packetId)
     const { owner, delivery, messageId, isSettled } = sent
     if (isSettled === true) return true
-    if (messageId === undefined || reasonCode >= 0x80) owner.answered(delivery, reasonCode)
+    if (messageId === undefined || reasonCode >= 0x80) owner.answered(delivery, reasonCode, error)
     else this.#awaitingTopicAck.set(messageId, sent)
     return true
   }
@@ -105,7 +107,7 @@ export class SessionDeliveries implements QueueDeliveries {
       storeSequence: 0,
     }
     if (client.sendAcknowledged(message, publication)) this.#awaitingPuback.set(packetIdOf(position), sent)
-    else queueMicrotask(() => owner.answered(delivery, undefined))
+    else queueMicrotask(() => owner.answered(delivery, undefined, TOO_LARGE))
     return true
   }
 

@@ -74,12 +74,12 @@ export class ConsumerAttachment implements QueueAttachment {
     }
   }
 
-  settle(delivery: MessageRef, outcome: Outcome): void {
+  settle(delivery: MessageRef, outcome: Outcome, error?: string): void {
     if (this.#last?.position === delivery.position && this.#last.queueId === delivery.queueId)
       this.#last = undefined
     const share = this.#shares.get(delivery.queueId)
-    if (share === undefined) return this.#removed.get(delivery.queueId)?.settle(delivery, outcome)
-    share.settle(delivery, outcome)
+    if (share === undefined) return this.#removed.get(delivery.queueId)?.settle(delivery, outcome, error)
+    share.settle(delivery, outcome, error)
     this.#reportProgress(share)
     if (this.#timer !== undefined && share.spare > 0 && this.#isAnyStarved) share.change(-1)
   }

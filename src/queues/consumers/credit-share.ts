@@ -124,7 +124,7 @@ export class CreditShare implements QueueConsumer {
     return true
   }
 
-  settle(delivery: MessageRef, outcome: Outcome): void {
+  settle(delivery: MessageRef, outcome: Outcome, error?: string): void {
     this.usedMs = this.#clock.now()
     if (this.#takeEarlier(delivery.position)) {
       // Any other outcome is moot, because the partition has already taken the message back.
@@ -135,7 +135,7 @@ export class CreditShare implements QueueConsumer {
     const index = this.#repeated.indexOf(delivery.position)
     if (index === -1) this.#held.delete(delivery.position)
     else this.#repeated.splice(index, 1)
-    this.attachment?.settle(delivery, outcome)
+    this.attachment?.settle(delivery, outcome, error)
   }
 
   /** Removes a delivery from `#earlier`. Returns false if it is not there. */

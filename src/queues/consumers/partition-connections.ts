@@ -84,7 +84,7 @@ export class PartitionConnections {
     this.#attachments.set(attachment.attachmentId, attachment)
     void this.#attach(attachment)
     return {
-      settle: (delivery, outcome) => this.#settle(attachment, delivery, outcome),
+      settle: (delivery, outcome, error) => this.#settle(attachment, delivery, outcome, error),
       creditChanged: () => this.#creditChanged(attachment),
       remove: delivery => this.#remove(attachment, delivery),
       close: () => {
@@ -180,15 +180,20 @@ export class PartitionConnections {
    * Passes the outcome to the owner. Only `done` is ever resent, and not for a stream reader. After a link failure the owner redelivers a
    * consumer's other messages anyway.
    */
-  #settle({ attachmentId, name, consumer, owner }: Attachment, delivery: MessageRef, outcome: Outcome): void {
+  #settle(
+    { attachmentId, name, consumer, owner }: Attachment,
+    delivery: MessageRef,
+    outcome: Outcome,
+    error?: string,
+  ): void {
     const { nodeId, links, clock } = this.#ports
-    if (owner === nodeId) this.#open.get(name)?.settle(consumer, delivery, outcome)
+    if (owner === nodeId) this.#open.get(name)?.settle(consumer, delivery, outcome, error)
     else {
       if (outcome === 'done' && consumer.start === undefined)
         this.#pendingAcks.add(name, delivery, clock.now())
       const { queueId, position } = delivery
       if (owner !== undefined)
-        links.send(owner, { type: 'answer', attachmentId, queueId, position, answer: outcome })
+        links.send(owner, { type: 'answer', attachmentId, queueId, position, answer: outcome, error })
     }
   }
 
@@ -259,10 +264,10 @@ export class PartitionConnections {
         break
       }
       case 'answer': {
-        const { queueId, position, answer: outcome } = frame
+        const { queueId, position, answer: outcome, error } = frame
         const consumer = this.#remote.get(key)
         if (consumer === undefined) break
-        this.#open.get(consumer.queue)?.settle(consumer, { queueId, position }, outcome)
+        this.#open.get(consumer.queue)?.settle(consumer, { queueId, position }, outcome, error)
         if (outcome === 'done' && consumer.start === undefined)
           this.#confirmLater(from, consumer.queue, queueId, [position])
         break

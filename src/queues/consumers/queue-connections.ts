@@ -31,7 +31,7 @@ export class QueueConnections {
     if (start !== undefined && 'sinceMs' in start) return this.read(name, consumer, start.sinceMs)
     const attachment = new ConsumerAttachment(consumer, this.#ports)
     return {
-      settle: (delivery, outcome) => attachment.settle(delivery, outcome),
+      settle: (delivery, outcome, error) => attachment.settle(delivery, outcome, error),
       close: this.#open(name, attachment),
     }
   }

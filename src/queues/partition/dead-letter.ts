@@ -1,11 +1,14 @@
 /** Builds the publications that move a message between queues: dead letters, redriven messages, and messages for a replaced partition. */
 import { DEAD_LETTERS_FROM } from '../../../core/ids.ts'
 import { TopicHasher } from '../../../core/interest-hash.ts'
+import { limits } from '../../../core/limits.ts'
+import { printable } from '../../../core/logging/printable.ts'
 import type { DeadLetterOrigin, DeadLetterReason, Delivery } from '../../../core/ports/queues.ts'
 import type { MessageId, Publication } from '../../../core/publication.ts'
 import { defaultDeadLettersOf, webhookSource } from '../../../core/queues/dead-letter-queue.ts'
 import {
   isGroupName,
+  isQueueFilter,
   isResizeMarkerTopic,
   publishedTopic,
   queuePrefix,
@@ -16,6 +19,8 @@ import { metadataOf, publishedExpiryOf, withMetadata } from './message-metadata.
 
 const SOURCE_PROPERTY = 'dead-letter-source'
 const REASON_PROPERTY = 'dead-letter-reason'
+/** Optional, and kept only for the last dead-lettering. */
+const ERROR_PROPERTY = 'dead-letter-error'
 /**
  * Marks a message in transit that is for one queue only. Holds, separated by spaces: that queue's name; the enqueue time, if a connector's
  * `maxAgeMs` is already running; and `ROUTED` if the original topic lacks the queue's prefix, or `LATE` for a dead letter from a replaced
@@ -85,7 +90,9 @@ function isDeadLetter(publication: Publication): boolean {
 /** Adds a connector's origin, and removes dead-letter properties that a client set, because they are trusted after the transfer. */
 function transferredProperties(publication: Publication): Uint8Array | undefined {
   const { origin } = metadataOf(publication)
-  const forged = isTransferred(publication) ? [] : [SOURCE_PROPERTY, REASON_PROPERTY, REDRIVE_PROPERTY]
+  const forged = isTransferred(publication)
+    ? []
+    : [SOURCE_PROPERTY, REASON_PROPERTY, ERROR_PROPERTY, REDRIVE_PROPERTY]
   const properties = without(publication.properties ?? NONE, forged, 'all')
   if (origin === undefined) return properties
   return Buffer.concat([properties ?? NONE, encodeUserProperty(CONNECTOR_PROPERTY, origin)])
@@ -101,12 +108,13 @@ export function parseConnectorOrigin(
   return { origin, properties: without(publication.properties ?? NONE, [CONNECTOR_PROPERTY], 'last') }
 }
 
-/** Returns a message of the queue `from` as a dead letter for the queue `to`. */
+/** Returns a message of the queue `from` as a dead letter for the queue `to`. `error` must not contain secrets. */
 export function deadLetterOf(
   message: Message,
   from: SourceQueue,
   to: string,
   reason: DeadLetterReason,
+  error?: string,
 ): Publication {
   const { publication } = message
   const { topic } = publication
@@ -119,9 +127,10 @@ export function deadLetterOf(
     ...transferOf(message, from.id, queuePrefix(to) + published),
     expiresAtMs: undefined,
     properties: Buffer.concat([
-      without(properties, [REDRIVE_PROPERTY], 'all') ?? NONE,
+      without(properties, [REDRIVE_PROPERTY, ERROR_PROPERTY], 'all') ?? NONE,
       encodeUserProperty(SOURCE_PROPERTY, from.name),
       encodeUserProperty(REASON_PROPERTY, reason),
+      error ? encodeUserProperty(ERROR_PROPERTY, printable(error, limits.deadLetterErrorLengthMax)) : NONE,
     ]),
   }
 }
@@ -133,7 +142,12 @@ export function positionOf(messageId: string): number {
 }
 
 /** Returns a webhook's event as a dead letter for its default dead-letter queue. */
-export function webhookLetterOf(webhook: string, eventId: string, event: Uint8Array): Publication {
+export function webhookLetterOf(
+  webhook: string,
+  eventId: string,
+  event: Uint8Array,
+  error: string | undefined,
+): Publication {
   const source = webhookSource(webhook)
   const publication: Publication = {
     topic: source,
@@ -149,6 +163,7 @@ export function webhookLetterOf(webhook: string, eventId: string, event: Uint8Ar
     { name: source, id: source },
     defaultDeadLettersOf(source),
     'rejected',
+    error,
   )
 }
 
@@ -157,20 +172,26 @@ export function originOf(publication: Publication): DeadLetterOrigin | undefined
   if (!isTransferred(publication)) return undefined
   const source = lastValue(publication, SOURCE_PROPERTY)
   const reason = lastValue(publication, REASON_PROPERTY)
-  return source === undefined || reason === undefined ? undefined : { source, reason }
+  if (source === undefined || reason === undefined) return undefined
+  const error = lastValue(publication, ERROR_PROPERTY)
+  return { source, reason, ...(error !== undefined && { error }) }
 }
 
 /** Returns the publication without the properties that its last dead-lettering added. */
 function withoutOrigin(publication: Publication): Publication {
   if (originOf(publication) === undefined) return publication
-  const properties = without(publication.properties ?? NONE, [SOURCE_PROPERTY, REASON_PROPERTY], 'last')
+  const properties = without(
+    publication.properties ?? NONE,
+    [SOURCE_PROPERTY, REASON_PROPERTY, ERROR_PROPERTY],
+    'last',
+  )
   return { ...publication, properties }
 }
 
 /** Returns the publication that republishes a message of the partition `queueId`. Its id makes queues trust its transfer properties. */
 export function republishOf(message: Message, queueId: string, topic: string): Publication {
   const { publication } = message
-  const forged = isTransferred(publication) ? [] : [SOURCE_PROPERTY, REASON_PROPERTY]
+  const forged = isTransferred(publication) ? [] : [SOURCE_PROPERTY, REASON_PROPERTY, ERROR_PROPERTY]
   const { properties = NONE } = withoutOrigin(publication)
   return {
     ...transferOf(message, queueId, topic),
@@ -178,6 +199,18 @@ export function republishOf(message: Message, queueId: string, topic: string): P
     expiresAtMs: undefined,
     properties: without(properties, [...forged, REDRIVE_PROPERTY, CONNECTOR_PROPERTY], 'all'),
   }
+}
+
+/** True if `republishOf` made the publication from a message of this queue. */
+export function isRepublishedFrom(
+  publication: Publication,
+  records: { partsOf(name: string): readonly SourceQueue[] },
+  queue: string,
+): boolean {
+  if (!isTransferred(publication) || isQueueFilter(publication.topic)) return false
+  return records
+    .partsOf(queue)
+    .some(({ id }) => transferId(id, 0).incarnation === publication.id?.incarnation)
 }
 
 /** Returns the publication that redrives a dead letter from the queue `from` to the queue `source` only. */

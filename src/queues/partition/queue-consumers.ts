@@ -25,6 +25,8 @@ export interface Item extends Delivery {
   isLast: boolean
   /** Set when the message becomes a dead letter. */
   reason: DeadLetterReason | undefined
+  /** The error of the last failed attempt, if there was one. */
+  error: string | undefined
   /** The message's ordering key; set only in ordered queues. */
   readonly key: string | undefined
   attempt: number
@@ -52,6 +54,7 @@ export function itemOf(declaration: QueueDeclaration, position: number, publicat
     attempt: 1,
     isLast: false,
     reason: undefined,
+    error: undefined,
     holder: undefined,
     sinceMs: 0,
     dueMs: 0,

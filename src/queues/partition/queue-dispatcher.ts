@@ -35,6 +35,7 @@ import { itemOf, QueueConsumers, retryDelayMs, type Consumer, type Item } from '
 import { OrderedInflightTable } from '../../mqtt/session/inflight-table.ts'
 
 const SWEEP_MS = 1000
+const TIMED_OUT = 'no acknowledgement within ackTimeoutMs'
 const IN_FLIGHT_MAX = 1_000_000
 /** A queue stops reading ahead when the messages that wait for a retry or a transfer take this much memory. Its partitions share it. */
 const UNHELD_BYTES_MAX = 64 * 1024 * 1024
@@ -85,7 +86,7 @@ export class QueueDispatcher implements SessionClient {
   readonly #order = new KeyOrder<Item>()
 
   constructor(session: QueueSession, ports: DispatcherPorts) {
-    session.dropOldest = () => this.#dropOldest()
+    session.dropOldest = () => this.dropOldest('full')
     this.session = session
     this.#declaration = ports.declaration
     this.#ports = ports
@@ -137,6 +138,7 @@ export class QueueDispatcher implements SessionClient {
     from: QueueConsumer,
     { queueId, position }: MessageRef,
     outcome: Outcome | 'failed' | SenderDiscard,
+    error?: string,
   ): void {
     if (this.#readers.acknowledged(from)) return
     const isOwn = queueId === this.#declaration().id
@@ -149,7 +151,7 @@ export class QueueDispatcher implements SessionClient {
     // A late success counts even if another consumer has the message by now. Other late responses are ignored.
     if (outcome !== 'again' && outcome !== 'reject' && outcome !== 'failed') {
       if (item !== undefined) this.#complete(item, outcome)
-    } else if (consumer !== undefined && item?.holder === consumer) this.#refuse(item, outcome)
+    } else if (consumer !== undefined && item?.holder === consumer) this.#refuse(item, outcome, error)
     if (consumer !== undefined && isOwn) this.#consumers.responded(consumer, position)
     this.#wake()
   }
@@ -184,11 +186,11 @@ export class QueueDispatcher implements SessionClient {
     this.#wake()
   }
 
-  /** Drops the oldest message in flight, even if a consumer holds it. Returns false if none is in flight. */
-  #dropOldest(): boolean {
+  /** Drops the oldest message in flight, even if a consumer holds it. Returns false if none is in flight below that position. */
+  dropOldest(reason: 'full' | 'purged', below = Infinity): boolean {
     const { oldest } = this.#items
-    if (oldest === undefined) return false
-    this.#complete(oldest, 'full')
+    if (oldest === undefined || oldest.position >= below) return false
+    this.#complete(oldest, reason)
     return true
   }
 
@@ -347,7 +349,8 @@ export class QueueDispatcher implements SessionClient {
     return metadataOf(publication).deliveries >= deliveriesMax
   }
 
-  #refuse(item: Item, outcome: Outcome | 'failed'): void {
+  #refuse(item: Item, outcome: Outcome | 'failed', error: string | undefined): void {
+    item.error = error
     const { attemptsMax, deadLetters } = this.#declaration()
     this.monitor.count('refused')
     this.#consumers.release(item)
@@ -400,8 +403,8 @@ export class QueueDispatcher implements SessionClient {
     if (item.key === undefined || this.#order.join(item.key, item)) this.#schedule(item, 0)
   }
 
-  #complete(item: Item, how: 'done' | 'transferred' | 'full' | SenderDiscard): void {
-    const wasSent = item.holder !== undefined && how === 'full'
+  #complete(item: Item, how: 'done' | 'transferred' | 'full' | 'purged' | SenderDiscard): void {
+    const wasSent = item.holder !== undefined && (how === 'full' || how === 'purged')
     this.#consumers.release(item)
     this.#retries.remove(item)
     this.#releaseKey(item)
@@ -457,14 +460,15 @@ export class QueueDispatcher implements SessionClient {
     for (const consumer of connector === undefined ? this.#consumers.all : []) {
       if (ackTopics === true) {
         for (const item of [...consumer.held.values()])
-          if (this.#processPauses.isTimedOut(nowMs - item.sinceMs, ackTimeoutMs)) this.#refuse(item, 'again')
+          if (this.#processPauses.isTimedOut(nowMs - item.sinceMs, ackTimeoutMs))
+            this.#refuse(item, 'again', TIMED_OUT)
         continue
       }
       const { oldest } = consumer.held
       if (oldest === undefined || !this.#processPauses.isTimedOut(nowMs - consumer.sinceMs, ackTimeoutMs))
         continue
       consumer.isSilent = true
-      this.#refuse(oldest, 'again')
+      this.#refuse(oldest, 'again', TIMED_OUT)
       this.#requeue(consumer)
     }
     this.#repeatTransfers()

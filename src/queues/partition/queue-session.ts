@@ -37,7 +37,13 @@ import {
 } from '../../../core/queues/queue-partitions.ts'
 import type { DeliveryQueue } from '../../mqtt/session/delivery-queue.ts'
 import { Session } from '../../mqtt/session/session.ts'
-import { isResizeMarker, isTransferred, parseTarget, type TargetedMessage } from './dead-letter.ts'
+import {
+  isRepublishedFrom,
+  isResizeMarker,
+  isTransferred,
+  parseTarget,
+  type TargetedMessage,
+} from './dead-letter.ts'
 import { EnqueueTimes } from './enqueue-times.ts'
 import { RecentIds } from './recent-ids.ts'
 import { isFor } from './key-order.ts'
@@ -362,8 +368,9 @@ export class QueueSession extends Session {
     return queue?.former?.includes(id) === true ? undefined : queue
   }
 
-  /** False if the publication belongs to another partition. */
+  /** False if the publication belongs to another partition, or is being republished out of this queue. */
   #isForThisPartition(publication: Publication): boolean {
+    if (isRepublishedFrom(publication, this.#declarations, this.#queueName)) return false
     if (this.isMember !== undefined) {
       // An orphaned partition still takes the messages that an earlier incarnation spooled for it.
       const { id } = publication

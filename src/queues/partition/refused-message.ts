@@ -22,6 +22,7 @@ const USERNAME_PROPERTY = 'dead-letter-username'
 export function refusedLetterOf(
   { tenant, clientId = '', username }: RefusedPublisher,
   message: Publication,
+  error: string,
   nonce: string,
 ): Publication {
   const queue = defaultDeadLettersOf(tenant === undefined ? SOURCE : fullName(tenant, SOURCE))
@@ -37,6 +38,7 @@ export function refusedLetterOf(
     { name: SOURCE, id: SOURCE },
     queue,
     'failed',
+    error,
   )
 }
 

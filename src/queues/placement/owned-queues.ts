@@ -340,12 +340,12 @@ export class OwnedQueues {
   async #transfer(message: Item, from: QueueDeclaration, to: string): Promise<boolean> {
     const { queues, publish, storeDeadLetter } = this.#ports
     const queue = { id: from.id, name: queueOfPartition(from.name) }
-    const { reason } = message
+    const { reason, error } = message
     const isLate = to === queue.name || reason === undefined
     if (!isLate && from.deadLetters === undefined)
-      return storeDeadLetter(deadLetterOf(message, queue, to, reason))
+      return storeDeadLetter(deadLetterOf(message, queue, to, reason, error))
     if (queues.get(to) === undefined) return false
-    return publish(isLate ? lateMessageOf(message, queue) : deadLetterOf(message, queue, to, reason))
+    return publish(isLate ? lateMessageOf(message, queue) : deadLetterOf(message, queue, to, reason, error))
   }
 
   /**

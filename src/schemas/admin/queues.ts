@@ -1,5 +1,6 @@
 import { z } from 'zod'
 import { localClientId, localName } from '../../../core/directory/tenant-names.ts'
+import { limits } from '../../../core/limits.ts'
 import { queueOptions, queueSchema } from '../queue-schema.ts'
 import { coverageShape, responseSchema, withheldSchema } from './common-schemas.ts'
 import { operation } from './operation.ts'
@@ -105,6 +106,24 @@ const queuesSchema = responseSchema('Every durable queue of the cluster.', {
   unresponsive: unresponsiveSchema,
 })
 
+const originSchema = z.object({
+  source: z.string().describe('The queue that dead-lettered the message, webhook/NAME or mqtt3/refused.'),
+  reason: z.string().describe('rejected, failed, attempts-max or deliveries-max.'),
+  error: z
+    .string()
+    .optional()
+    .describe('The error of the destination or consumer, if it gave one. Viewers get `[redacted]`.'),
+})
+
+const causesShape = {
+  examined: z.number().describe('The number of messages that were read, oldest first.'),
+  causes: z
+    .array(
+      originSchema.extend({ count: z.number(), topic: z.string().describe('The topic of one of them.') }),
+    )
+    .describe('The dead letters among those messages, the most frequent cause first.'),
+}
+
 const lookSchema = z
   .object({
     nodeId: z.string().describe('The owner of the queue.'),
@@ -118,12 +137,7 @@ const lookSchema = z
         payload: z.string().describe('The start of the payload; empty if it is withheld.'),
         encoding: z.enum(['text', 'base64']),
         withheld: withheldSchema,
-        deadLetter: z
-          .object({
-            source: z.string().describe('The queue that dead-lettered the message, or webhook/NAME.'),
-            reason: z.string().describe('rejected, attempts-max or deliveries-max.'),
-          })
-          .optional(),
+        deadLetter: originSchema.optional(),
       }),
     ),
   })
@@ -156,6 +170,27 @@ const redriveSchema = responseSchema('The result of a redrive.', {
     ),
 })
 
+const causesSchema = responseSchema('The dead letters of a queue, by cause.', {
+  messages: z.number().describe('All messages in the reachable partitions.'),
+  ...causesShape,
+  unreachablePartitions: unreachableSchema,
+})
+
+const purgeSchema = responseSchema('The result of a purge.', {
+  purged: z.number().describe('Messages that were discarded.'),
+  unreachablePartitions: z
+    .number()
+    .optional()
+    .describe(
+      'Partitions that may still have messages, because they are migrating, or their owners did not respond or run an older release.',
+    ),
+})
+
+const purgeTargetSchema = z.object({
+  id: z.string().max(256),
+  below: z.int().optional().describe('The position below which messages are discarded. Default: all.'),
+})
+
 /** The body of a queue update. It has no defaults: an omitted option keeps its value. */
 export const queueUpdateSchema = z
   .strictObject({
@@ -179,6 +214,8 @@ const deletedSchema = responseSchema('The queue and its messages were deleted.',
 export type QueueLookView = z.output<typeof lookSchema>
 export type RepublishView = z.output<typeof republishSchema>
 export type RedriveView = z.output<typeof redriveSchema>
+export type CausesView = z.output<typeof causesSchema>
+export type PurgeView = z.output<typeof purgeSchema>
 export type QueueView = z.output<typeof queueViewSchema>
 export type QueuesView = z.output<typeof queuesSchema>
 export type QueuesHereView = z.output<typeof hereSchema>
@@ -236,6 +273,36 @@ export const queueOps = {
     scope: 'cluster',
     params,
     response: lookSchema,
+  }),
+  causesHere: operation('GET /api/v1/queues/:name/causes/here', {
+    summary: 'The dead letters in the partitions that this node owns, by cause',
+    scope: 'member',
+    params,
+    response: responseSchema('The dead letters of some partitions, by cause.', causesShape),
+  }),
+  causes: operation('GET /api/v1/queues/:name/causes', {
+    summary: 'The dead letters of a queue by source, reason and error',
+    scope: 'cluster',
+    params,
+    response: causesSchema,
+    timeoutMs: 10_000,
+  }),
+  purgeHere: operation('POST /api/v1/queues/:name/purge/here', {
+    summary: 'One step of a purge, in the given partitions that this node owns',
+    scope: 'member',
+    params,
+    body: z.strictObject({ partitions: z.array(purgeTargetSchema).max(2 * limits.queuePartitionsMax) }),
+    response: responseSchema('The progress of each partition.', {
+      partitions: z.array(
+        purgeTargetSchema.extend({ below: z.int(), purged: z.number(), isDone: z.boolean() }),
+      ),
+    }),
+  }),
+  purge: operation('POST /api/v1/queues/:name/purge', {
+    summary: 'Discard the messages of a queue, and keep its options and consumers',
+    ...change,
+    response: purgeSchema,
+    timeoutMs: 3_600_000,
   }),
   republish: operation('POST /api/v1/queues/:name/republish', {
     summary: 'Republish the messages of a queue to their original topics, and remove them',
