@@ -5,7 +5,7 @@ import { CHALLENGE_HEADER, parseChallenge } from '../../src/admin/token-challeng
 import { toHttpUrl } from '../../src/config/host-port.ts'
 import { HttpClient, type IncomingResponse } from '../../src/http/http-client.ts'
 import { requestOf, requiredFields, type Operation } from '../../src/schemas/admin/operation.ts'
-import { AdminAccessError, connectionError } from './connection-errors.ts'
+import { AdminAccessError, connectionError, timeoutError } from './connection-errors.ts'
 import { localLogin, type Login } from './local-login.ts'
 import { followRedirects } from './redirects.ts'
 
@@ -70,13 +70,15 @@ export class AdminClient {
   call<Input extends object, View>(operation: Operation<Input, View>, input: NoInfer<Input>): Promise<View>
   async call(operation: Operation, input = {}): Promise<unknown> {
     checkPathNames(operation, input)
+    const { method, timeoutMs = TIMEOUT_MS } = operation
+    const signal = AbortSignal.timeout(timeoutMs)
     let response: IncomingResponse
     let answer: unknown
     try {
-      response = await this.#send(operation, input, AbortSignal.timeout(operation.timeoutMs ?? TIMEOUT_MS))
+      response = await this.#send(operation, input, signal)
       answer = await json(response.body)
     } catch (error) {
-      throw connectionError(this.url, error)
+      throw signal.aborted ? timeoutError(this.url, method, timeoutMs) : connectionError(this.url, error)
     }
     if (isOk(response) && resembles(answer, operation)) return answer
     return this.#fail(response, answer)

@@ -21,6 +21,15 @@ export function connectionError(url: string, error: unknown): GrapevineError {
   )
 }
 
+/** A timeout does not show that no node runs at `url`, or that a change has failed. */
+export function timeoutError(url: string, method: string, timeoutMs: number): GrapevineError {
+  const outcome = method === 'GET' ? '' : '; the request may still take effect'
+  return new GrapevineError(
+    'ADMIN_UNREACHABLE',
+    `${url} did not respond within ${timeoutMs / 1000} s; the node may be overloaded or paused, or the network may be dropping packets${outcome}`,
+  )
+}
+
 function tlsFault(code: string, error: unknown): string | undefined {
   if (/wrong version number|packet length too long/.test(errorMessage(error)))
     return 'does not serve HTTPS; use http:// in --admin, or set admin.tls on the node'

@@ -6,7 +6,8 @@ import { errorCodes, type ErrorCode } from '../../core/errors.ts'
 const remedies: Partial<Record<ErrorCode, string>> = {
   ADDRESS_UNAVAILABLE: 'Choose an address of this machine, and a port that the user may bind.',
   ADMIN_REFUSED: 'Look up the [admin API code](#admin-api) in the message.',
-  ADMIN_UNREACHABLE: 'Check that the node runs, and check `--admin`, `--admin-ca` and `--token`.',
+  ADMIN_UNREACHABLE:
+    'Check that the node runs and is not overloaded, and check `--admin`, `--admin-ca` and `--token`.',
   AUTH_FILE_INVALID: 'Fix the file or line that the message names.',
   CONFIG_FILE_UNREADABLE:
     'Check the path, the permissions and the [file limits](CONFIGURATION.md#file-limits).',
