@@ -1,9 +1,8 @@
 import { z } from 'zod'
 import { limits } from '../../core/limits.ts'
 import { isGroupName, isQueueName } from '../../core/queues/queue-names.ts'
-import { topicFilterFault } from '../../core/topic.ts'
 import { TENANT_PREFIX, tenantOfName } from '../../core/directory/tenant-names.ts'
-import { IDENTIFIER_EXPECTED, integer, milliseconds } from './schema-values.ts'
+import { IDENTIFIER_EXPECTED, integer, milliseconds, topicFilter } from './schema-values.ts'
 
 const queueName = z
   .string()
@@ -16,14 +15,10 @@ const queueName = z
 export const queueOptions = {
   filters: z
     .array(
-      z
-        .string()
-        .refine(
-          filter =>
-            (!filter.startsWith('$') || filter.startsWith(TENANT_PREFIX)) &&
-            topicFilterFault(filter, limits.queueFilterLevelsMax) === undefined,
-          'expected a topic filter that does not begin with $, other than $tenant/',
-        ),
+      topicFilter(limits.queueFilterLevelsMax).refine(
+        filter => !filter.startsWith('$') || filter.startsWith(TENANT_PREFIX),
+        'expected a topic filter that does not begin with $, other than $tenant/',
+      ),
     )
     .max(limits.queueFiltersMax)
     .default([])

@@ -1,5 +1,6 @@
 import { z } from 'zod'
 import { isPlaceholder } from '../../core/placeholder.ts'
+import { topicFilterFault } from '../../core/topic.ts'
 
 /** The longest delay that `setTimeout` accepts. */
 export const MS_MAX = 2 ** 31 - 1
@@ -21,6 +22,14 @@ export const IDENTIFIER_EXPECTED = 'expected 1–64 of A-Z a-z 0-9 . _ -, a lett
 
 /** The name of a cluster, listener or webhook. */
 export const identifier = z.string().regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/, IDENTIFIER_EXPECTED)
+
+/** A topic filter that is not shared. */
+export function topicFilter(levelsMax: number): z.ZodString {
+  return z.string().superRefine((filter, context) => {
+    const fault = topicFilterFault(filter, levelsMax)
+    if (fault !== undefined) context.addIssue({ code: 'custom', message: `the topic filter ${fault}` })
+  })
+}
 
 /**
  * A token or secret, which must not be an unexpanded placeholder. `variable` is the environment variable that sets the key. `secretsOf`

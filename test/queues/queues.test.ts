@@ -486,7 +486,7 @@ describe('a durable queue', function () {
       ['a/+', {}, /name: expected/],
       ['%23', {}, /name: expected/],
       ['good', { filters: ['$SYS/#'] }, /filters.0: expected a topic filter that does not begin with \$/],
-      ['good', { filters: ['a/#/b'] }, /filters.0/],
+      ['good', { filters: ['a/#/b'] }, /filters.0: the topic filter misuses a wildcard/],
       ['good', { deadLetters: 'good' }, /cannot be its own dead-letter queue/],
       ['good', { maxBytes: 5 }, /maxBytes/],
       ['good', { size: 5 }, /size/],

@@ -4,7 +4,7 @@ import { confirmed, submitted } from './actions.js'
 import { goToItem } from './address.js'
 import { ask } from './api.js'
 import { operatorControls } from './caller.js'
-import { element } from './dom.js'
+import { element, messageOf } from './dom.js'
 
 /** Valid in a topic filter, but more often a separator or a slip. */
 const DOUBTFUL = /,|^\s|\s$/
@@ -29,7 +29,13 @@ export function queueForm() {
     const question = 'Each line is one filter, including its commas and spaces. Use this filter as it is?'
     for (const filter of body.filters)
       if (DOUBTFUL.test(filter) && !(await confirmed(question, 'Use it', filter))) return
-    await ask(`api/v1/queues/${encodeURIComponent(queue)}`, { method: 'PUT', body })
+    await ask(`api/v1/queues/${encodeURIComponent(queue)}`, { method: 'PUT', body }).catch(
+      (/** @type {unknown} */ error) => {
+        throw new Error(
+          messageOf(error).replace(/filters\.(\d+)/g, (_, index) => `"${body.filters[Number(index)]}"`),
+        )
+      },
+    )
     form.reset()
     if (form.isConnected) goToItem('queues', queue)
   }

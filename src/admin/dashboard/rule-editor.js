@@ -1,10 +1,11 @@
 // @ts-check
 /** @import { RulesView } from '../../schemas/admin/rules.ts' */
 import { goToItem } from './address.js'
-import { ask, statusOf } from './api.js'
+import { statusOf } from './api.js'
 import { element } from './dom.js'
 import { nameInput, openEditor } from './editor.js'
 import { JsonField } from './json-text.js'
+import { loadRules, sendRules } from './rule-requests.js'
 import { ruleTestForm } from './rule-test-form.js'
 
 /** @typedef {Record<string, unknown>} Definition */
@@ -19,11 +20,6 @@ const EXAMPLES = {
   stamp: { filters, stamp: { client: '${clientId}' } },
   reject: { filters, where: 'retain', reject: 'not-authorized' },
   drop: { filters, where: 'size == 0', drop: true },
-}
-
-/** @returns {Promise<RulesView>} */
-export function loadRules() {
-  return ask('api/v1/rules')
 }
 
 /** @param {string} [ruleName] Undefined for a new rule. */
@@ -92,7 +88,7 @@ export async function saveRule(change, base) {
       throw new Error('The rule has changed in the meantime. Review it and try again.', { cause: 409 })
     try {
       const body = { rules: changedList(view, change), revision: view.revision }
-      return await ask('api/v1/rules', { method: 'PUT', body })
+      return await sendRules('PUT', 'api/v1/rules', body)
     } catch (error) {
       if (attempt === SAVE_ATTEMPTS || statusOf(error) !== 409) throw error
     }

@@ -1,10 +1,10 @@
 // @ts-check
 /** @import { DryRun, ResultingMessage } from '../../../core/ports/rules.ts' */
 import { submitted } from './actions.js'
-import { ask } from './api.js'
 import { choices, element, errorNotice, table, untrusted, untrustedText } from './dom.js'
+import { sendRules } from './rule-requests.js'
 
-/** A form for a dry run. @param {() => Promise<object[]>} [draft] Returns the rules to run instead of the stored ones. */
+/** A form for a dry run. @param {() => Promise<Record<string, unknown>[]>} [draft] Returns the rules to run instead of the stored ones. */
 export function ruleTestForm(draft) {
   const topic = element('input', { required: true, autocomplete: 'off' })
   const clientId = element('input', { autocomplete: 'off' })
@@ -26,10 +26,7 @@ export function ruleTestForm(draft) {
       rules: await draft?.(),
     }
     /** @type {DryRun} */
-    const { outcome, reasonCode, message, copies, steps } = await ask('api/v1/rules/test', {
-      method: 'POST',
-      body,
-    })
+    const { outcome, reasonCode, message, copies, steps } = await sendRules('POST', 'api/v1/rules/test', body)
     const messages = message === null ? copies : [message, ...copies]
     const code = reasonCode === 0 ? '' : ` with reason code 0x${reasonCode.toString(16)}`
     result.replaceChildren(element('p', {}, `The message would be ${outcome}${code}.`))

@@ -9,7 +9,8 @@ import { amount, element, missingData, missingItem, moment, table, untrustedText
 import { pendingNotice } from './editor.js'
 import { jsonBlock } from './json-text.js'
 import { redraw } from './redraw.js'
-import { editRule, loadRules, saveRule } from './rule-editor.js'
+import { editRule, saveRule } from './rule-editor.js'
+import { loadRules } from './rule-requests.js'
 import { ruleTestForm } from './rule-test-form.js'
 
 /** @typedef {RulesView['rules'][number]} RuleView */

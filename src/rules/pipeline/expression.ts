@@ -95,7 +95,7 @@ export class Compiler {
       }
       return { evaluate, type }
     } catch (cause) {
-      throw new Error(summaryOf(cause), { cause })
+      throw new Error(summaryOf(cause) + positionOf(cause), { cause })
     }
   }
 }
@@ -126,6 +126,11 @@ function checkUnit(node: ASTNode): void {
   const [, unit] = node.args[1]
   if (unit?.op === 'value' && !EPOCH_UNITS.includes(unit.args as string))
     throw new Error(`the unit of ${node.args[0]} must be one of ${EPOCH_UNITS.join(', ')}`)
+}
+
+function positionOf(error: unknown): string {
+  const { range } = error as { range?: { start: number } }
+  return range === undefined ? '' : `, at character ${range.start + 1} of the expression`
 }
 
 /** The library's `message` spans several lines, and its `summary` may quote a part of the payload. */

@@ -2,7 +2,6 @@ import { z } from 'zod'
 import { isSameJson } from '../../../core/json-value.ts'
 import { limits } from '../../../core/limits.ts'
 import type { MessageLimits, RuleDefinition } from '../../../core/ports/rules.ts'
-import { topicFilterFault } from '../../../core/topic.ts'
 import { isTenantName } from '../../../core/directory/tenant-names.ts'
 import { isRefusedText } from '../../mqtt/control-characters.ts'
 import { reason } from '../../mqtt/reason-codes.ts'
@@ -10,7 +9,7 @@ import { compiled, expressionKeys } from './expression-keys.ts'
 import { compileSchema, unenforcedPartOf } from './json-schema.ts'
 import { MESSAGE_VARIABLES } from './scope.ts'
 import { literalText } from './template.ts'
-import { ruleName, RULES_MAX } from '../../schemas/schema-values.ts'
+import { ruleName, RULES_MAX, topicFilter } from '../../schemas/schema-values.ts'
 
 /** The list is one value in the coordination store. */
 const LIST_BYTES_MAX = limits.coordinationValueBytesMax
@@ -28,14 +27,10 @@ const ACTIONS = ['reject', 'drop', 'schema', 'rewrite', 'stamp', 'republish'] as
 
 const values = expressionKeys(RULE_VARIABLES)
 
-export const publishFilter = z
-  .string()
-  .refine(
-    filter =>
-      topicFilterFault(filter, limits.queueFilterLevelsMax) === undefined &&
-      !/^\$(SYS|share|tenant)(\/|$)/.test(filter),
-    'expected a topic filter outside $SYS, $share and $tenant',
-  )
+export const publishFilter = topicFilter(limits.queueFilterLevelsMax).refine(
+  filter => !/^\$(SYS|share|tenant)(\/|$)/.test(filter),
+  'expected a topic filter outside $SYS, $share and $tenant',
+)
 
 export const ruleSchema = z
   .strictObject({
