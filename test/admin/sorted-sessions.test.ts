@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { encodeFrame } from '../../core/ports/member-requests.ts'
 import { createAdminServer } from '../../src/admin/admin-server.ts'
 import type { SortedSessionsView } from '../../src/schemas/admin/sorted-sessions.ts'
 import type { ClusterStatus } from '../../src/schemas/admin/node-status.ts'
@@ -34,6 +35,7 @@ describe('the sorted session listing', function () {
       ['sort=dropped', 'cbade', 0, 5],
       ['sort=queued&limit=2&after=b&afterValue=3', 'cd', 1, 5],
       ['connected=true', 'e', 0, 1],
+      ['text=D', 'd', 0, 1],
       ['connected=false&node=node-1', 'bd', 0, 2],
     ] as const) {
       const { sessions, offset, total } = (await (await request(query)).json()) as SortedSessionsView
@@ -47,6 +49,23 @@ describe('the sorted session listing', function () {
   it('refuses an invalid query', async () => {
     for (const query of ['sort=age', 'sort=queued&after=b', 'address=nowhere', 'node=node-9', 'limit=0'])
       assert.equal((await request(query)).status, 400, query)
+  })
+
+  it('names a node that does not know a parameter as outdated', async () => {
+    const status = await clusterStatus()
+    const source = new FakeNode()
+    source.clusterStatus = () => status
+    const members = new FakeMembers()
+    members.of('node-1').serve(async () => encodeFrame({ status: 400, type: 'application/json', body: '{}' }))
+    const server = await createAdminServer(adminOptions({ source, others: members.of('node-0') }))
+    try {
+      const { outdated, unresponsive } = (await (
+        await request('text=a', server.url)
+      ).json()) as SortedSessionsView
+      assert.deepEqual([outdated, unresponsive], [['node-1'], []])
+    } finally {
+      await server.close()
+    }
   })
 
   it('names the nodes that are down or failing over', async () => {

@@ -10,7 +10,7 @@ import { currentRound } from './refresh.js'
 const SCAN_PAUSE_MS_MIN = 4000
 const SCAN_PAUSE_MS_MAX = 30_000
 /** The pause after a scan, as a multiple of its duration. */
-const SCAN_PAUSE_FACTOR = 20
+const SCAN_PAUSE_FACTOR = 10
 
 /** A part of a page that shows the current answer to a query, or the node's reason for refusing that query. */
 export class LiveView {

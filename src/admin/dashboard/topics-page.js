@@ -44,7 +44,12 @@ export function topicsPage(main) {
   )
   const tree = element('section', { class: 'tree', 'aria-label': 'Topic tree' }, root.list)
   const explorer = element('div', { class: 'explorer', hidden: true }, tree, details)
-  const state = new LiveView(sample)
+  const state = new LiveView(round =>
+    sample(round).catch((/** @type {unknown} */ error) => {
+      if (!round.aborted) explorer.classList.add('old')
+      throw error
+    }),
+  )
   let isPaused = false
   /** The topics that are shown, which stay the same during a pause. @type {TopicsView | undefined} */
   let view
@@ -68,6 +73,7 @@ export function topicsPage(main) {
     view = latest
     paused.textContent = `Paused. The messages are from ${timeOfDay(viewAtMs)}.`
     explorer.hidden = false
+    explorer.classList.remove('old')
     root.update(view.topics, topic)
     await showSelected(
       topic,
