@@ -22,6 +22,7 @@ import { bridgeScenarios } from './bridge-scenarios.ts'
 import { flowScenarios } from './flow-scenarios.ts'
 import { idleMemoryScenarios } from './idle-memory-scenario.ts'
 import { pipelineScenarios } from './pipeline-scenarios.ts'
+import { receiptScenarios } from './receipt-scenarios.ts'
 import { queueScenarios } from './queue-scenarios.ts'
 import type { Scenario } from './scenario.ts'
 import { sinkScenarios } from './sink-scenarios.ts'
@@ -46,6 +47,7 @@ export const allScenarios: readonly Scenario[] = [
   ...backlogScenarios,
   ...accessScenarios,
   ...pipelineScenarios,
+  ...receiptScenarios,
   ...userStoreScenarios,
   ...workerScenarios,
   ...queueScenarios,

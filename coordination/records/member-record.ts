@@ -53,6 +53,7 @@ const optionalShape = {
   routedResizeNumber: isNumber,
   retainedMessagesDefault: isInteger,
   retainedBytesDefault: isInteger,
+  hasReceipts: isTrue,
   retainedRole: oneOf('leaving', 'reader', 'loading'),
 }
 

@@ -104,6 +104,8 @@ export interface MemberDescription {
   readonly retainedMessagesDefault?: number | undefined
   /** The same for `retained.bytesMax`. */
   readonly retainedBytesDefault?: number | undefined
+  /** True while the member reports receipts, for which its peers name the publishers of their forwards. */
+  readonly hasReceipts?: boolean | undefined
   /** Absent if the member uses its own retained index. */
   readonly retainedRole?: RetainedRole | undefined
 }

@@ -3,12 +3,13 @@
  * against wills (PROTOCOL 11.7), and an outdated write is recognized when it is sent (10.13).
  *
  * The stamp takes the place of `publisher`, which a queued message no longer needs and which every release stores and migrates unchanged.
- * Format: NUL, which no client id contains [MQTT-1.5.4-2], `@`, and the time and origin in decimal, separated by a comma. `,r` follows
- * for a repeat.
+ * Format: NUL, which no client id contains [MQTT-1.5.4-2], `@`, and the time and origin in decimal, separated by a comma. The data of a
+ * receipt may follow (queued-origin.ts), and then `,r` for a repeat.
  */
 import { decimal } from '../decimal.ts'
 import type { QueuedRecord } from '../ports/storage/session-journal.ts'
 import type { Publication, RetainedStamp } from '../publication.ts'
+import { originText } from '../queued-origin.ts'
 import { publisherForKey } from '../shared-members.ts'
 
 const MARK = '\u0000@'
@@ -24,7 +25,10 @@ export function withQueuedStamp({
     return { ...publication, publisher: publisherForKey(publisherKey) }
   if (stamp === undefined || target !== undefined) return publication
   const suffix = publication.isRepeat === true ? REPEAT_MARK : ''
-  return { ...publication, publisher: `${MARK}${decimal(stamp.time)},${decimal(stamp.origin)}${suffix}` }
+  return {
+    ...publication,
+    publisher: `${MARK}${decimal(stamp.time)},${decimal(stamp.origin)}${originText(publisher)}${suffix}`,
+  }
 }
 
 /** A repeat has no id, with which a migrated session would drop it as a duplicate. */

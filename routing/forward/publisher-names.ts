@@ -30,7 +30,7 @@ export class PublisherNames {
     })
   }
 
-  /** Turns the sending of client ids on or off. They are sent only while a connector needs them. */
+  /** Turns the sending of client ids on or off. They are sent only while a connector or receipts need them. */
   setEnabled(isEnabled: boolean): void {
     this.#isEnabled = isEnabled
     this.#wasEnabled ||= isEnabled

@@ -3,6 +3,7 @@ import { fieldsOfOutcome, type DeliveryOutcome } from '../../core/delivery-outco
 import type { SpanAttributes, TracedMessage } from '../../core/ports/tracing.ts'
 import type { Publication } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
+import { queuedOriginOf } from '../../core/queued-origin.ts'
 import { queueNameOf } from '../../core/queues/queue-names.ts'
 import { queueOfPartition } from '../../core/queues/queue-partitions.ts'
 import { messageKeyOf } from './trace-selection.ts'
@@ -35,15 +36,15 @@ export function deliveryAttributes(
   const { outcome, reason, detail } = fieldsOfOutcome(result)
   const partition = queueNameOf(recipient)
   const key = messageKeyOf(message)
+  const { publisher } = queuedOriginOf(message)
   return {
     ...messageAttributes(message),
     ...(key !== undefined && { [MESSAGE_ID]: key }),
     ...(partition === undefined
       ? { 'grapevine.recipient': cut(recipient) }
       : { 'grapevine.queue': queueOfPartition(partition) }),
-    // A queue keeps its own data in `publisher`, and a stored or forwarded message may lack it.
-    ...(partition === undefined &&
-      message.publisher !== '' && { 'messaging.client.id': cut(message.publisher) }),
+    // A stored or forwarded message may lack its publisher.
+    ...(publisher !== '' && { 'messaging.client.id': cut(publisher) }),
     'grapevine.outcome': outcome,
     ...(qos !== undefined && { 'grapevine.qos': qos }),
     ...(reason !== undefined && { 'grapevine.reason': reason, 'grapevine.detail': detail ?? '' }),

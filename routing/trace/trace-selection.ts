@@ -6,6 +6,7 @@ import { evictOldest } from '../../core/collections/evict-oldest.ts'
 import type { ClientId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type { TraceContext, TracedMessage, TraceRequest } from '../../core/ports/tracing.ts'
+import { queuedOriginOf } from '../../core/queued-origin.ts'
 import { topicMatches } from '../../core/topic.ts'
 
 /** The span to which a message's deliveries belong. It has no `spanId` if the trace did not see the message arrive on this node. */
@@ -74,10 +75,11 @@ export class TraceSelection {
    */
   followFromDelivery(message: TracedMessage, recipient: string, newTraceId: () => string): void {
     const { clientId = recipient } = this.#request
-    if (clientId !== recipient && clientId !== message.publisher) return
+    const { publisher } = queuedOriginOf(message)
+    if (clientId !== recipient && clientId !== publisher) return
     if (!this.mayFollow(message.topic) || this.#find(message) !== undefined) return
     this.#seenCount++
-    const isForClientOnly = this.#request.clientId !== undefined && clientId !== message.publisher
+    const isForClientOnly = this.#request.clientId !== undefined && clientId !== publisher
     this.#add(message, { traceId: newTraceId() }, isForClientOnly)
   }
 

@@ -122,7 +122,8 @@ export class SimBroker {
         {
           nodeId,
           cluster,
-          webhooks: promotedReplica === undefined ? world.webhooks.of(configuredId ?? nodeId) : [],
+          webhooks: world.webhooks.of(promotedReplica ?? configuredId ?? nodeId),
+          isRelay: promotedReplica !== undefined,
         },
         {
           clock,
@@ -156,6 +157,7 @@ export class SimBroker {
         connectors: promotedReplica === undefined ? world.connectors : undefined,
         compileRules: world.compileRules,
         events: promotedReplica === undefined ? (webhooks ?? world.nodeEvents) : undefined,
+        receipts: webhooks,
         coordinationStore: guard,
         storeRefusal: guard.refusal,
         portMetrics: [],

@@ -25,5 +25,5 @@ export const webhookSchema = z.strictObject({
     )
     .min(1, 'expected at least one')
     .default(['#'])
-    .describe('topic filters for message.published'),
+    .describe('topic filters for message.published, message.acknowledged and message.dropped'),
 })

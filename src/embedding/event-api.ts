@@ -4,6 +4,7 @@ import type {
   SessionEnded,
 } from '../../core/ports/operator/client-events.ts'
 import type { WebhookEvent } from '../../core/ports/operator/node-events.ts'
+import type { DropReceipt, Receipt } from '../../core/ports/operator/receipts.ts'
 import type { QoS } from '../../core/qos.ts'
 
 type ClientFields<Event> = Omit<Event, 'kind' | 'username'> & { readonly username: string | null }
@@ -26,6 +27,8 @@ interface EventFieldsByName {
     /** Null unless a network client published the message. */
     readonly clientId: string | null
   }
+  'message.acknowledged': Receipt
+  'message.dropped': DropReceipt
 }
 
 export type NodeEventName = WebhookEvent
@@ -42,9 +45,18 @@ export type NodeEvent<Name extends NodeEventName = NodeEventName> = {
 
 export type NodeEventListener<Name extends NodeEventName> = (event: NodeEvent<Name>) => unknown
 
+export interface ListenerOptions {
+  /** For the `message.` events: the topic filters that select them. Default: every topic, including those that begin with `$`. */
+  readonly topics?: readonly string[]
+}
+
 /** The events of one node. Listeners run asynchronously, in order, and are not awaited; their errors are logged. */
 export interface NodeEventSource {
-  /** Adds a listener; adding the same one twice has no effect. Throws a `TypeError` for an unknown event name. */
-  on<Name extends NodeEventName>(name: Name, listener: NodeEventListener<Name>): this
+  /** Adds a listener; adding the same one again only replaces its options. Throws a `TypeError` for an unknown event name or invalid `topics`. */
+  on<Name extends NodeEventName>(
+    name: Name,
+    listener: NodeEventListener<Name>,
+    options?: ListenerOptions,
+  ): this
   off<Name extends NodeEventName>(name: Name, listener: NodeEventListener<Name>): this
 }

@@ -1,6 +1,7 @@
 import type { ConnectionEndLog } from '../../core/logging/connection-end-log.ts'
 import type { BanCandidate } from '../../core/ports/operator/bans.ts'
 import type { ClientEvents } from '../../core/ports/operator/client-events.ts'
+import type { ReceiptSource } from '../../core/ports/operator/receipts.ts'
 import type { BasePorts } from '../../core/ports/base-ports.ts'
 import type { AccessPolicy } from '../../core/ports/access-policy.ts'
 import type { Admission } from '../../core/ports/admission.ts'
@@ -59,6 +60,7 @@ export interface NodeServices extends BasePorts {
   readonly storeSize?: { readonly status: CoordinationStoreStatus | undefined }
   readonly diskShare: DiskShare
   readonly discards: Discards
+  readonly receipts?: ReceiptSource
   readonly admission?: Pick<Admission, 'admitsConnect' | 'paceClose' | 'isBusy'> | undefined
   readonly ownership: SessionOwnership
   readonly journal: SessionJournal

@@ -19,6 +19,7 @@ import type { Admission } from '../../core/ports/admission.ts'
 import type { LoadShedding } from '../../core/ports/load-shedding.ts'
 import type { MemberRequests } from '../../core/ports/member-requests.ts'
 import type { NodeEvents } from '../../core/ports/operator/node-events.ts'
+import type { ReceiptListener } from '../../core/ports/operator/receipts.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type { OutboxJournal } from '../../core/ports/storage/outbox-journal.ts'
 import type { MemberDescription } from '../../core/ports/membership.ts'
@@ -85,6 +86,7 @@ export interface BrokerPorts extends BasePorts {
   readonly spanExporter?: SpanExporter
   /** Receives client, node and message events, for webhooks and `node.on()`. */
   readonly events?: NodeEvents | undefined
+  readonly receipts?: ReceiptListener | undefined
   readonly webhooks?: WebhookBacklogs | undefined
   /** Persists the coordination store's epoch. Without it, a reset of that store is not detected across restarts. */
   readonly epochMemory?: EpochMemory

@@ -42,8 +42,8 @@ export function runningNode(
       }),
     publish: message => messaging.publish(message),
     subscribe: (filter, handler, options) => messaging.subscribe(filter, handler, options),
-    on(name, listener) {
-      events.on(name, listener)
+    on(name, listener, options) {
+      events.on(name, listener, options)
       return this
     },
     off(name, listener) {

@@ -33,7 +33,7 @@ export class EventEncoder {
     this.#clock = clock
   }
 
-  event(event: WebhookEvent, fields: EventFields): StoredEvent {
+  event(event: WebhookEvent, fields: object): StoredEvent {
     return Buffer.from(this.#json(event, fields))
   }
 
@@ -46,7 +46,7 @@ export class EventEncoder {
     return Buffer.from(this.#json('events.dropped', { count, estimated: isEstimate || undefined }))
   }
 
-  #json(event: WebhookEvent | 'events.dropped', fields: EventFields): string {
+  #json(event: WebhookEvent | 'events.dropped', fields: object): string {
     return JSON.stringify({ event, atMs: Math.floor(this.#clock.wallNow()), nodeId: this.#nodeId, ...fields })
   }
 }

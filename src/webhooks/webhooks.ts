@@ -1,19 +1,25 @@
 import type { BasePorts } from '../../core/ports/base-ports.ts'
 import { readCaFile } from '../auth/http-caller.ts'
-import { limits } from '../../core/limits.ts'
 import type { MemberRequests } from '../../core/ports/member-requests.ts'
 import type { ClientEvent } from '../../core/ports/operator/client-events.ts'
 import type { NoteFile } from '../../core/ports/note-file.ts'
 import type { NodeEvents, WebhookEvent } from '../../core/ports/operator/node-events.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
+import {
+  receiptEvents,
+  type DropReceipt,
+  type Receipt,
+  type ReceiptEvent,
+  type ReceiptListener,
+} from '../../core/ports/operator/receipts.ts'
 import type { Acceptance } from '../../core/ports/routing.ts'
 import type { WebhookBacklogs, WebhookMember } from '../../core/ports/webhooks.ts'
 import type { Publication } from '../../core/publication.ts'
 import { isWebhookLetterTopic } from '../../core/queues/dead-letter-queue.ts'
-import { levelsMatch } from '../../core/topic.ts'
+import { TopicSelection } from '../../core/topic-selection.ts'
 import { BacklogTransfer, type Offer } from './backlog-transfer.ts'
 import { DeadLetterReceiver, rejectedBacklogOf, webhookOfRejected } from './dead-letter-receiver.ts'
-import { clientEventView, type EventFields } from './event-views.ts'
+import { clientEventView } from './event-views.ts'
 import { readLossFile } from './loss-file.ts'
 import { EventEncoder, type Batch, type StoredEvent } from './stored-events.ts'
 import { WebhookCaller } from './webhook-caller.ts'
@@ -26,7 +32,7 @@ export interface WebhookConfig {
   readonly url: string
   readonly events: readonly WebhookEvent[]
   readonly secret: string
-  /** Topic filters for `message.published`. */
+  /** Topic filters for `message.published` and receipts. */
   readonly topics: readonly string[]
 }
 
@@ -36,6 +42,8 @@ interface WebhooksOptions {
   readonly webhooks: readonly WebhookConfig[]
   /** The PEM file of an additional trusted CA. */
   readonly caFile?: string | undefined
+  /** True for a promoted replica, which sends no request, and moves all events to the members. */
+  readonly isRelay?: boolean
 }
 
 export interface WebhooksPorts extends BasePorts, Pick<TargetPorts, 'journal' | 'room'> {
@@ -48,12 +56,12 @@ export interface WebhooksPorts extends BasePorts, Pick<TargetPorts, 'journal' | 
 
 interface Subscription extends Pick<WebhookConfig, 'events'> {
   readonly target: WebhookTarget
-  /** The levels of each topic filter; none unless the webhook gets `message.published`. */
-  readonly filters: readonly (readonly string[])[]
+  readonly topics: TopicSelection
 }
 
 /** Passes the events of this member to the configured webhooks, and holds the backlogs of webhooks that only other nodes have. */
-export class Webhooks implements NodeEvents, WebhookBacklogs {
+export class Webhooks implements NodeEvents, ReceiptListener, WebhookBacklogs {
+  readonly wantsReceipts: boolean
   readonly published: NodeEvents['published']
   /** Carries the broker's requests between members. */
   readonly otherRequests: MemberRequests
@@ -61,13 +69,11 @@ export class Webhooks implements NodeEvents, WebhookBacklogs {
   readonly #ports: WebhooksPorts & TargetPorts
   readonly #subscriptions: readonly Subscription[]
   readonly #targets = new Map<string, WebhookTarget>()
-  /** Cache of the targets whose filters match a topic. */
-  readonly #byTopic = new Map<string, readonly WebhookTarget[]>()
   /** Set from `start` until `stop`. */
   #member: WebhookMember | undefined
   #hasLossFile = false
 
-  constructor({ nodeId, cluster, webhooks, caFile }: WebhooksOptions, ports: WebhooksPorts) {
+  constructor({ nodeId, cluster, webhooks, caFile, isRelay = false }: WebhooksOptions, ports: WebhooksPorts) {
     const { clock, requests, callerOf = (url: string) => new WebhookCaller(url, clock) } = ports
     const transfer = new BacklogTransfer(requests, (name, batch) => this.#adopt(name, batch))
     this.otherRequests = transfer.otherRequests
@@ -79,14 +85,13 @@ export class Webhooks implements NodeEvents, WebhookBacklogs {
       setAside: (name, batch) => this.#setAside(name, batch),
     }
     this.#subscriptions = webhooks.map(({ name, url, secret, events, topics }) => {
-      const target = this.#addTarget(
-        name,
-        new WebhookReceiver({ name, secret, cluster }, callerOf(url), ports),
-      )
-      const filters = events.includes('message.published') ? topics.map(filter => filter.split('/')) : []
-      return { target, events, filters }
+      const receiver = isRelay
+        ? undefined
+        : new WebhookReceiver({ name, secret, cluster }, callerOf(url), ports)
+      return { target: this.#addTarget(name, receiver), events, topics: new TopicSelection(topics) }
     })
-    if (this.#subscriptions.some(({ filters }) => filters.length > 0))
+    this.wantsReceipts = receiptEvents.some(event => this.wants(event, null))
+    if (this.wants('message.published', null))
       this.published = (publication, acceptance) => this.#messagePublished(publication, acceptance)
   }
 
@@ -131,7 +136,9 @@ export class Webhooks implements NodeEvents, WebhookBacklogs {
   }
 
   refuses(topic: string): boolean {
-    return this.#targetsOfTopic(topic).some(({ refusesPublishers }) => refusesPublishers)
+    return this.#subscriptions.some(
+      one => selects(one, 'message.published', topic) && one.target.refusesPublishers,
+    )
   }
 
   async redrive(webhook: string, event: Uint8Array): Promise<boolean> {
@@ -150,10 +157,19 @@ export class Webhooks implements NodeEvents, WebhookBacklogs {
     this.#offer(event, { member: nodeId })
   }
 
-  #offer(event: WebhookEvent, fields: EventFields): void {
+  wants(event: WebhookEvent, topic: string | null): boolean {
+    return this.#subscriptions.some(subscription => selects(subscription, event, topic))
+  }
+
+  receipt(event: ReceiptEvent, receipt: Receipt | DropReceipt): void {
+    this.#offer(event, receipt, receipt.topic)
+  }
+
+  #offer(event: WebhookEvent, fields: object, topic: string | null = null): void {
     let stored: StoredEvent | undefined
-    for (const { target, events } of this.#subscriptions) {
-      if (!events.includes(event)) continue
+    for (const subscription of this.#subscriptions) {
+      if (!selects(subscription, event, topic)) continue
+      const { target } = subscription
       stored ??= this.#ports.encoder.event(event, fields)
       if (event === 'client.refused') target.offerRefusal(stored)
       else target.offer(stored)
@@ -162,8 +178,9 @@ export class Webhooks implements NodeEvents, WebhookBacklogs {
 
   #messagePublished(publication: Publication, acceptance: Acceptance | undefined): void {
     let stored: StoredEvent | undefined
-    for (const target of this.#targetsOfTopic(publication.topic))
-      target.offer((stored ??= this.#ports.encoder.message(publication)), acceptance)
+    for (const subscription of this.#subscriptions)
+      if (selects(subscription, 'message.published', publication.topic))
+        subscription.target.offer((stored ??= this.#ports.encoder.message(publication)), acceptance)
   }
 
   async #adopt(name: string, batch: Batch): Promise<Offer> {
@@ -195,18 +212,10 @@ export class Webhooks implements NodeEvents, WebhookBacklogs {
     this.#targets.set(name, target)
     return target
   }
+}
 
-  #targetsOfTopic(topic: string): readonly WebhookTarget[] {
-    const known = this.#byTopic.get(topic)
-    if (known !== undefined) return known
-    // The event for a webhook's dead letter could be rejected too, without end.
-    if (isWebhookLetterTopic(topic)) return []
-    const levels = topic.split('/')
-    const found = this.#subscriptions
-      .filter(({ filters }) => filters.some(filter => levelsMatch(filter, levels)))
-      .map(({ target }) => target)
-    if (this.#byTopic.size >= limits.topicCacheEntriesMax) this.#byTopic.clear()
-    if (topic.length <= limits.cachedTopicLengthMax) this.#byTopic.set(topic, found)
-    return found
-  }
+function selects({ events, topics }: Subscription, event: WebhookEvent, topic: string | null): boolean {
+  if (!events.includes(event)) return false
+  // The event for a webhook's dead letter could be rejected too, without end.
+  return topic === null || (topics.has(topic) && !isWebhookLetterTopic(topic))
 }

@@ -84,7 +84,7 @@ describe('webhook backlogs in a cluster', function () {
     const letters = () => world.nodes.flatMap(({ broker }) => broker?.features.queues.look(name, 10) ?? [])
     assert.deepEqual(
       letters().map(({ deadLetter }) => deadLetter),
-      [{ source: 'webhook/crm', reason: 'rejected' }],
+      [{ source: 'webhook/crm', reason: 'rejected', error: 'answered with HTTP 422' }],
     )
     receiver.status = 200
     void world.node('node-1').broker?.features.queues.redrive(name, 1, new Set())

@@ -2,6 +2,7 @@ import type { NodeId } from '../../ids.ts'
 import type { Publication } from '../../publication.ts'
 import type { Acceptance } from '../routing.ts'
 import type { ClientEvents } from './client-events.ts'
+import { receiptEvents } from './receipts.ts'
 
 /** The event names that a webhook can subscribe to. */
 export const webhookEvents = [
@@ -15,6 +16,7 @@ export const webhookEvents = [
   'node.joined',
   'node.left',
   'message.published',
+  ...receiptEvents,
 ] as const
 
 export type WebhookEvent = (typeof webhookEvents)[number]

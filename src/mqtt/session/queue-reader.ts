@@ -8,6 +8,7 @@ import { errorMessage } from '../../../core/errors.ts'
 import type { ClientId } from '../../../core/ids.ts'
 import type { ClockAndLogger } from '../../../core/ports/base-ports.ts'
 import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
+import type { Publication } from '../../../core/publication.ts'
 import { CommitWaiters } from './commit-waiters.ts'
 import type { DeliveryQueue } from './delivery-queue.ts'
 
@@ -18,6 +19,16 @@ interface Owner {
   pump(): void
   discardAt(position: number, reason: 'damaged'): void
 }
+
+interface FullOwner {
+  readonly clientId: ClientId
+  readonly isEnded: boolean
+  discard(reason: 'full', publication: Publication | undefined): void
+  discardAt(position: number, reason: 'full', publication?: Publication): void
+}
+
+/** Beyond this many dropped messages that wait to be read, further ones are deleted unread. */
+const UNREAD_DROPS_MAX = 10_000
 
 interface QueueReaderComponents extends ClockAndLogger {
   readonly journal: Pick<
@@ -35,6 +46,7 @@ export class QueueReader {
   readonly #waitingForFirst = new Map<DeliveryQueue, () => void>()
   /** Queues whose read failed. The failure is assumed to be permanent, so they are not read again. */
   readonly #failed = new WeakSet<DeliveryQueue>()
+  #unreadDropCount = 0
   #isStopped = false
 
   constructor(components: QueueReaderComponents) {
@@ -76,6 +88,26 @@ export class QueueReader {
     if (this.#failed.has(queue)) return
     this.#waiting.getOrInsert(queue, []).push(done)
     this.read(owner)
+  }
+
+  /** Reports and deletes a disk-only message that a full queue has dropped, after reading it for its receipt. */
+  discardOnceRead(owner: FullOwner, position: number): void {
+    if (this.#unreadDropCount >= UNREAD_DROPS_MAX) return owner.discardAt(position, 'full')
+    this.#unreadDropCount++
+    this.#commits.whenCommitted(() => void this.#readDropped(owner, position))
+  }
+
+  async #readDropped(owner: FullOwner, position: number): Promise<void> {
+    // The rows of an ended session are gone, and a new one may use the same position.
+    const canRead = !owner.isEnded && !this.#isStopped
+    const [entry] = canRead
+      ? await this.#components.journal.readQueue(owner.clientId, position, 1).catch(() => [])
+      : []
+    this.#unreadDropCount--
+    if (this.#isStopped) return
+    const publication = entry?.position === position && 'publication' in entry ? entry.publication : undefined
+    if (owner.isEnded) owner.discard('full', publication)
+    else owner.discardAt(position, 'full', publication)
   }
 
   /** Stops reading. Must be called before the store is closed. */

@@ -251,7 +251,7 @@ export abstract class SessionDelivery extends SessionSending {
       qos,
       retain,
       subscriptionIdentifiers,
-      publication,
+      publication: this.services.receipts?.toQueued(publication) ?? publication,
       target,
       duplicate: false,
       // A QoS 2 message must not go to another member once sent, so the choice of member is committed first

@@ -222,11 +222,9 @@ export abstract class SessionQueue implements Backlog {
       if (keepsNew && dropped === undefined && this.isClient) return true
       slow.dropped(this)
       if (dropped === undefined) return false
-      this.discardAt(
-        dropped,
-        'full',
-        firstInMemory?.position === dropped ? firstInMemory.publication : undefined,
-      )
+      if (firstInMemory?.position === dropped) this.discardAt(dropped, 'full', firstInMemory.publication)
+      else if (this.services.discards.needsMessages) this.services.reader.discardOnceRead(this, dropped)
+      else this.discardAt(dropped, 'full')
     }
     return true
   }

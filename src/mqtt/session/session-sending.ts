@@ -170,9 +170,12 @@ export abstract class SessionSending extends SessionQueue {
   /** Call with the reason code of a PUBACK or PUBREC, before `acknowledge` or `release`. */
   noteResponse(packetId: number, qos: QoS, reasonCode: number): void {
     const { tracer } = this
-    const message = tracer && this.existingQueue?.inflight(packetId)
+    const { receipts } = this.services
+    if (tracer === undefined && receipts?.isActive !== true) return
+    const message = this.existingQueue?.inflight(packetId)
     if (message?.publication === undefined || message.qos !== qos) return
     tracer?.delivery(this.clientId, message.publication, reasonCode < 0x80 ? 'acknowledged' : 'rejected')
+    receipts?.acknowledged(this.clientId, message.publication, reasonCode)
   }
 
   /** Fast path: sends a new QoS 1 message, bypassing the waiting list. Returns false if it must be queued instead. */

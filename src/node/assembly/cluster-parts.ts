@@ -81,7 +81,7 @@ export function assembleReplication(
 
 /** Returns the member record with which a broker joins. */
 export function describeMember(
-  { transport, clock, access, room, replication }: BrokerPorts,
+  { transport, clock, access, room, replication, receipts }: BrokerPorts,
   options: BrokerOptions,
   { mqttAddress, adminUrl }: BrokerAddresses,
 ): MemberDescription {
@@ -100,6 +100,7 @@ export function describeMember(
     ...(room.usableDiskBytes < Infinity && { spareDiskBytes: room.usableDiskBytes }),
     gaps: replication?.gaps ?? [],
     routedResizeNumber: 0,
+    ...(receipts?.wantsReceipts === true && { hasReceipts: true }),
     ...options.retained.defaults,
     ...(promotedReplica === undefined ? {} : { promotedReplica }),
   }

@@ -12,6 +12,7 @@ import { BrokerBacklogs } from '../backlogs/broker-backlogs.ts'
 import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
 import { handoverPeers } from '../drain/handover-peers.ts'
 import type { CoreParts } from './mqtt-parts.ts'
+import { namePublishersOnDemand } from './publisher-names.ts'
 
 export type Features = Readonly<ReturnType<typeof assembleFeatures>>
 
@@ -22,7 +23,7 @@ export type Features = Readonly<ReturnType<typeof assembleFeatures>>
 export function assembleFeatures(ports: BrokerPorts, options: BrokerOptions, parts: CoreParts) {
   const { clock, random, logger, compileRules, users } = ports
   const { nodeId, cluster } = options
-  const { context, coordinator, timeline, forwarder, mqtt, links, bans, queues } = parts
+  const { context, coordinator, timeline, mqtt, links, bans, queues } = parts
   const { sharedIndex } = parts.retainedReplication
 
   const configured = options.declared ?? []
@@ -50,8 +51,8 @@ export function assembleFeatures(ports: BrokerPorts, options: BrokerOptions, par
       broker: { options: options.mqtt, timeline, retained: mqtt.retained },
     },
   })
+  namePublishersOnDemand(parts, connectors)
   queues.onKnown(() => {
-    forwarder.publishers.setEnabled(connectors.needsPublishers)
     mqtt.ingress.setDelayConnector(connectors.delayConnector)
     mqtt.ingress.bridgeIds = connectors.bridgeIds
     links.declarationsChanged()

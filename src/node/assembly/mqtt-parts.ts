@@ -6,6 +6,7 @@ import { InboundLinks } from '../../mqtt/bridges/inbound-links.ts'
 import { MqttBroker } from '../../mqtt/mqtt-broker.ts'
 import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
 import { ClientEventRelay } from '../events/client-event-relay.ts'
+import { noReceipts, ReceiptReporter } from '../events/receipt-reporter.ts'
 import { ClientHistory } from '../operator/client-history.ts'
 import { BrokerQueues } from '../../queues/broker-queues.ts'
 import type { ClusterParts } from './cluster-parts.ts'
@@ -57,9 +58,15 @@ export function assembleMqtt(
   })
   const history = new ClientHistory(clock)
   const events = new ClientEventRelay(history, ports.events)
+  const receipts = new ReceiptReporter({
+    clock,
+    discards: routing.localRouter.discards,
+    listener: ports.receipts ?? noReceipts,
+  })
   const mqtt: MqttBroker = new MqttBroker(
     {
       events,
+      receipts,
       clock,
       timeline,
       random,
@@ -95,5 +102,5 @@ export function assembleMqtt(
   forwarder.receiver.backPressure = mqtt.slow
   const parts = { ...clusterParts, ...routing, mqtt, placement }
   const retainedReplication = assembleRetained(ports, options, parts)
-  return { clientEvents: events, retainedReplication, bans, queues, links, history, mqtt }
+  return { clientEvents: events, receipts, retainedReplication, bans, queues, links, history, mqtt }
 }

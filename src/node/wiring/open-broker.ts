@@ -76,6 +76,7 @@ export async function openBroker(
         store: replicated,
         damage: integrity.report,
         hooks: startup.hooks,
+        hostReceipts: () => events,
         accessRules: () => broker.mqtt.access.rules,
       },
       promotionCommand,
@@ -99,6 +100,7 @@ export async function openBroker(
       restartNotice,
       leaseStandby,
       events,
+      receipts: events,
       webhooks,
       access,
       users,
@@ -132,6 +134,7 @@ export async function openBroker(
     options,
   )
   closers.add(() => broker.stop())
+  events.onChanged = () => broker.parts.receipts.update()
   const ready = broker.features.configuredQueues.ready
   const messaging = new NodeMessaging(broker.mqtt, { ...ports, ready })
   closers.add(() => messaging.close())

@@ -53,6 +53,11 @@ function stableId(queueId: string, { id }: Publication): string | undefined {
   return lastPrefix.text + id.number.toString(36)
 }
 
+/** Returns the client id in the record of a stored message; empty if there is none. */
+export function publisherOf({ publisher }: Publication): string {
+  return RECORD.exec(publisher)?.at(-1) ?? ''
+}
+
 /** A queued message as a driver sees it. The record is decoded on first use, because a bridge needs only the retain flag. */
 export class QueuedConnectorMessage implements ConnectorMessage {
   readonly topic: string

@@ -1,5 +1,6 @@
 /** Reports on one open partition for the admin API and metrics: its counters, consumers and first messages. */
 import type { QueueCounters, QueueMessage, QueuePause, QueueStatus } from '../../../core/ports/queues.ts'
+import type { Publication } from '../../../core/publication.ts'
 import { sumCounters } from '../../../core/queues/queue-partitions.ts'
 import { originOf } from './dead-letter.ts'
 import type { Item, QueueConsumers } from './queue-consumers.ts'
@@ -91,6 +92,13 @@ export class PartitionMonitor {
   count(what: keyof QueueCounters, count = 1): void {
     this.#counts[what] += count
     this.#totals[what] += count
+  }
+
+  /** Counts a message that a consumer has finished, and reports its receipt unless it was on disk only. */
+  countDone(publication: Publication | undefined): void {
+    const { clientId, services } = this.#session
+    this.count('done')
+    if (publication !== undefined) services.receipts?.acknowledged(clientId, publication, 0)
   }
 
   /** Updates the node's totals with the messages that the session has dropped for lack of space. */

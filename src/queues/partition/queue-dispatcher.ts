@@ -182,7 +182,11 @@ export class QueueDispatcher implements SessionClient {
     if (queueId !== this.#declaration().id) return
     const item = this.#items.get(position)
     if (item !== undefined) this.#complete(item, 'done')
-    else if (this.session.removeWaiting(position)) this.monitor.count('done')
+    else {
+      const [next] = this.session.queue.waitingFrom(position, 1)
+      const publication = next?.position === position ? next.publication : undefined
+      if (this.session.removeWaiting(position)) this.monitor.countDone(publication)
+    }
     this.#wake()
   }
 
@@ -409,7 +413,7 @@ export class QueueDispatcher implements SessionClient {
     this.#retries.remove(item)
     this.#releaseKey(item)
     this.#items.delete(item.position)
-    if (how === 'done') this.monitor.count(how)
+    if (how === 'done') this.monitor.countDone(item.publication)
     if (how === 'denied' || how === 'deleted') this.monitor.count('expired')
     if (how === 'done' || how === 'transferred') return this.session.finish(item.position)
     this.session.services.journal.atomically(() => {

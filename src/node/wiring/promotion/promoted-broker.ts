@@ -4,7 +4,9 @@ import type { Incarnation } from '../../../../core/ids.ts'
 import { limits } from '../../../../core/limits.ts'
 import type { AccessRules } from '../../../../core/ports/access-policy.ts'
 import type { Capacity } from '../../../../core/ports/capacity.ts'
+import type { ReceiptListener } from '../../../../core/ports/operator/receipts.ts'
 import type { HostedReplica } from '../../../../core/ports/replication/store-replication.ts'
+import { EventListeners } from '../../../embedding/event-listeners.ts'
 import { compileRules } from '../../../rules/pipeline/rule-set.ts'
 import { LocalStoreReplication } from '../../../storage/replication/local-store-replication.ts'
 import { PacedStore } from '../../../storage/paced-store.ts'
@@ -37,6 +39,8 @@ export type PromotionPorts = Pick<
   readonly damage: DamageReport
   /** For the wills that the promoted replica publishes. */
   readonly hooks: NodeHooks
+  /** Present in the host's process. In another one, receipts go to that process's hooks, and move to the members' webhooks. */
+  readonly hostReceipts?: () => ReceiptListener
   /** Returns the host's ACLs, which decide what the offline sessions queue. Without them, the sessions' next owners decide. */
   readonly accessRules: () => AccessRules | undefined
 }
@@ -151,11 +155,12 @@ async function openBroker(
   )
   const { workers, configuredId, declared: _declared, ...options } = hostOptions
   const rules = ports.accessRules()
-  // Without any configured webhook, it moves all backlogs to the members.
   const webhooks = new Webhooks(
-    { nodeId, cluster: options.cluster, webhooks: [] },
+    { nodeId, cluster: options.cluster, webhooks: config.webhooks, isRelay: true },
     { ...ports, journal: journals.webhookJournal, requests: mesh.questions },
   )
+  const listeners = new EventListeners(nodeId, { clock, logger, webhooks })
+  ports.hooks.listenTo(listeners)
   const broker = new BrokerNode(
     {
       ...ports,
@@ -165,6 +170,7 @@ async function openBroker(
       gossip,
       replication,
       webhooks,
+      receipts: ports.hostReceipts?.() ?? listeners,
       requests: webhooks.otherRequests,
       timelineMemory: continuedTimeline(journals.timelineMemory, replica, clock),
       room: withHeadroom(ports.room),
