@@ -25,9 +25,10 @@ const deploy = join(root, 'deploy')
 const chart = join(deploy, 'helm/grapevine')
 const scratch = mkdtempSync(join(tmpdir(), 'grapevine-deploy-'))
 
-/** Helm values to check the chart with: the required minimum, and a set that uses many optional settings. */
+/** Helm values to check the chart with: the defaults, an external etcd, and a set that uses many optional settings. */
 const charts = {
-  least: `config: { auth: { anonymous: true }, coordination: { etcd: { endpoints: ['http://etcd:2379'] } } }`,
+  defaults: '{}',
+  external: `config: { auth: { anonymous: true }, coordination: { etcd: { endpoints: ['http://etcd:2379'] } } }`,
   most: `
 config:
   auth: { passwordFile: /etc/grapevine/secrets/mqtt-access/users }
@@ -37,7 +38,14 @@ podAntiAffinity: preferred
 secrets: [mqtt-access, mqtt-tls]
 adminTokenSecret: admin
 image: { tag: test, pullSecrets: [{ name: pull }] }
-service: { type: LoadBalancer, sticky: true, annotations: { example: 'yes' } }
+service:
+  { type: LoadBalancer, sticky: true, annotations: { example: 'yes' }, loadBalancerSourceRanges: [192.0.2.0/24], nodePorts: { mqtts: 30883 } }
+ingress: { enabled: true, host: mqtt.example.com, className: example, tlsSecret: dashboard-tls }
+networkPolicy: { enabled: true, admin: [{ podSelector: { matchLabels: { app: prometheus } } }] }
+serviceAccount: { annotations: { example: true } }
+probes: { startup: { failureThreshold: 240 } }
+extraEnvFrom: [{ secretRef: { name: proxy } }]
+priorityClassName: high
 storage: { className: fast }
 podAnnotations: { prometheus.io/scrape: true }
 podLabels: { team: iot }

@@ -12,6 +12,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, Loader>>>> = {
     config: async () => (await import('./config.ts')).configCommand,
     etcd: async () => (await import('./etcd.ts')).etcdCommand,
     'dev-node': async () => (await import('./dev-node.ts')).devNodeCommand,
+    'prepare-pod': async () => (await import('./prepare-pod.ts')).preparePodCommand,
   },
   'Operate the cluster': {
     status: async () => (await import('./admin/status.ts')).statusCommand,

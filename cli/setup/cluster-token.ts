@@ -10,6 +10,7 @@ import { readBounded } from '../../src/config/read-bounded.ts'
 import {
   createAuthority,
   ETCD_CA_NAME,
+  TLS_CA_NAME,
   type Credentials,
 } from '../../src/managed-etcd/certificate-authority.ts'
 import { io } from '../io.ts'
@@ -37,7 +38,7 @@ export function createToken(cluster: string, voters: readonly string[], nowMs: n
     adminToken: randomBytes(24).toString('hex'),
     authorities: {
       etcd: createAuthority(ETCD_CA_NAME, nowMs),
-      tls: createAuthority('Grapevine TLS CA', nowMs),
+      tls: createAuthority(TLS_CA_NAME, nowMs),
     },
   }
 }

@@ -26,6 +26,7 @@ export interface CertificateRequest {
 }
 
 export const ETCD_CA_NAME = 'Grapevine etcd CA'
+export const TLS_CA_NAME = 'Grapevine TLS CA'
 
 const DAY_MS = 86_400_000
 const CA_DAYS = 30 * 365

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { parse } from 'yaml'
+import { CHART_SCHEMA, chartSchemaText } from '../../scripts/chart-schema.ts'
 import { configKeys } from '../../src/config/config-keys.ts'
 import { loadConfig } from '../../src/config/load-config.ts'
 import { parseConfig } from '../../src/config/parse-config.ts'
@@ -97,13 +98,17 @@ describe('the files in deploy/', () => {
     })
   })
 
+  it('have the current configuration keys in the Helm schema; run npm run references to update them', async () => {
+    assert.equal(await readFile(CHART_SCHEMA, 'utf8'), await chartSchemaText())
+  })
+
   it('use only existing commands and flags', async () => {
     const commands = await currentCommands()
     const keys = configKeys().map(({ path }) => path)
     const names = await readdir(join(root, 'deploy'), { recursive: true, withFileTypes: true })
     const files = names.filter(entry => entry.isFile()).map(entry => join(entry.parentPath, entry.name))
     let count = 0
-    const pages = ['DEPLOY', 'SYSTEMD', 'DOCKER', 'KUBERNETES', 'BALANCERS', 'MONITORING']
+    const pages = ['DEPLOY', 'SYSTEMD', 'DOCKER', 'KUBERNETES', 'KUBERNETES-OPERATIONS', 'BALANCERS', 'MONITORING']
     for (const file of [...files, ...pages.map(page => join(root, `docs/operate/${page}.md`))]) {
       // Joins command lines that are written as YAML lists.
       const text = (await readFile(file, 'utf8')).replace(/\n +- /g, ' ')

@@ -2,11 +2,19 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { parseAllDocuments } from 'yaml'
+import { parse, parseAllDocuments } from 'yaml'
 import { helm, type Tool } from '../../scripts/deploy-tools.ts'
+import { parseConfig } from '../../src/config/parse-config.ts'
+import type { NodeConfig } from '../../src/config/schema.ts'
 import { parseQuantity } from '../../src/config/quantity.ts'
 
 const chart = join(import.meta.dirname, '../../deploy/helm/grapevine')
+
+interface Manifest {
+  readonly kind: string
+  readonly spec: Record<string, unknown>
+  readonly data: Record<string, string>
+}
 
 interface PodSpec {
   readonly securityContext: object
@@ -37,20 +45,25 @@ describe('the Helm chart @soak', function () {
     tool = helm() ?? this.skip()
   })
 
-  /** A value is `key=text`, or `key:=json`, whose numbers are floats as in a values file. */
+  /** A value is `key=text`, or `key:=json`, whose numbers are floats as in a values file. etcd is external unless a value says otherwise. */
   function render(...values: string[]): Promise<string> {
-    const required = ['config.auth.anonymous=true', 'config.coordination.etcd.endpoints={http://etcd:2379}']
-    const flags = [...required, ...values].flatMap(value =>
+    const external = [
+      'config.auth.anonymous=true',
+      'config.coordination.etcd.endpoints:=["http://etcd:2379"]',
+    ]
+    const flags = [...external, ...values].flatMap(value =>
       value.includes(':=') ? ['--set-json', value.replace(':=', '=')] : ['--set', value],
     )
-    return run(tool, 'template', 'grapevine', chart, ...flags)
+    return run(tool, 'template', 'grapevine', chart, '--namespace=default', ...flags)
   }
 
-  async function specOf(wantedKind: string, ...values: string[]): Promise<Record<string, unknown>> {
-    const manifests = parseAllDocuments(await render(...values)).map(
-      document => document.toJS() as { kind: string; spec: Record<string, unknown> },
-    )
-    return manifests.find(({ kind }) => kind === wantedKind)?.spec ?? assert.fail()
+  async function manifestOf(wantedKind: string, ...values: string[]): Promise<Manifest> {
+    const manifests = parseAllDocuments(await render(...values)).map(document => document.toJS() as Manifest)
+    return manifests.find(({ kind }) => kind === wantedKind) ?? assert.fail()
+  }
+
+  async function specOf(wantedKind: string, ...values: string[]): Promise<Manifest['spec']> {
+    return (await manifestOf(wantedKind, ...values)).spec
   }
 
   async function podWith(...values: string[]): Promise<PodSpec> {
@@ -66,7 +79,7 @@ describe('the Helm chart @soak', function () {
   })
 
   it('has no init container and no access to secrets with adminTokenSecret', async () => {
-    assert.doesNotMatch(await render('adminTokenSecret=own'), /create-token|\[secrets\]|kind: Secret/)
+    assert.doesNotMatch(await render('adminTokenSecret=own'), /initContainers|\[secrets\]|kind: Secret/)
   })
 
   it('adds pod labels and annotations as strings, and refuses those that it depends on', async () => {
@@ -183,6 +196,133 @@ describe('the Helm chart @soak', function () {
     ])
       await assert.rejects(podWith(value), /don't meet the specifications of the schema/, value)
     await podWith('replicas:="5"', 'heap=1024', 'global.team=iot', 'resources.limits.cpu=2')
+  })
+
+  it('refuses a misspelt key or choice in config, and accepts the forms that the node accepts', async () => {
+    for (const value of [
+      'config.session.onStop=keep',
+      'config.mqtt.tls.certfile=/tls.crt',
+      'config.storage.sync=alway',
+      'config.mqtt.listeners:=[{"name":"inside","prot":1884}]',
+    ])
+      await assert.rejects(render(value), /don't meet the specifications of the schema/, value)
+    await render('config.storage.sync=Batch', 'config.mqtt.port:="1884"', 'config.log\\.level=debug')
+  })
+
+  it('passes on the settings of a platform', async () => {
+    const pod = await podWith(
+      'serviceAccount.name=shared',
+      'priorityClassName=high',
+      'probes.liveness.failureThreshold=9',
+      'extraEnvFrom:=[{"secretRef":{"name":"proxy"}}]',
+      'extraVolumes:=[{"name":"hooks","configMap":{"name":"hooks"}}]',
+      'extraVolumeMounts:=[{"name":"hooks","mountPath":"/hooks"}]',
+      'initContainers:=[{"name":"fetch","image":"fetch"}]',
+      'affinity:={"nodeAffinity":{"preferredDuringSchedulingIgnoredDuringExecution":[]}}',
+    )
+    assert.partialDeepStrictEqual(pod, {
+      serviceAccountName: 'shared',
+      priorityClassName: 'high',
+      affinity: { nodeAffinity: {}, podAntiAffinity: {} },
+      initContainers: [{ name: 'fetch' }, { name: 'prepare' }],
+      volumes: [{ name: 'hooks' }],
+      containers: [
+        {
+          livenessProbe: { failureThreshold: 9, httpGet: { path: '/health' } },
+          envFrom: [{ secretRef: { name: 'proxy' } }],
+          volumeMounts: [{ name: 'data' }, { name: 'hooks' }],
+        },
+      ],
+    })
+    const manifests = await render('serviceAccount.name=shared')
+    assert.doesNotMatch(manifests, /^kind: ServiceAccount/m)
+    assert.match(manifests, /kind: ServiceAccount, name: shared/)
+  })
+
+  it('sets source ranges and node ports, and refuses a node port for a port that is closed', async () => {
+    const values = ['service.type=LoadBalancer', 'service.loadBalancerSourceRanges={192.0.2.0/24}']
+    assert.partialDeepStrictEqual(await specOf('Service', ...values, 'service.nodePorts.mqtt=31883'), {
+      loadBalancerSourceRanges: ['192.0.2.0/24'],
+      ports: [{ port: 1883, nodePort: 31883 }],
+    })
+    await assert.rejects(render('service.nodePorts.mqtts=31883'), /has no port of that name/)
+  })
+
+  it('opens only the MQTT ports to other pods with networkPolicy, and the admin port to those listed', async () => {
+    const rules = async (...values: string[]): Promise<unknown[]> =>
+      ((await specOf('NetworkPolicy', 'networkPolicy.enabled=true', ...values))['ingress'] as []).slice(1)
+    const peers = [{ podSelector: { matchLabels: { app: 'prometheus' } } }]
+    assert.deepEqual(await rules(), [{ ports: [{ port: 1883 }] }])
+    assert.deepEqual((await rules(`networkPolicy.admin:=${JSON.stringify(peers)}`)).at(-1), {
+      ports: [{ port: 8080 }],
+      from: peers,
+    })
+  })
+
+  describe('without etcd endpoints', () => {
+    const MANAGED = ['config.coordination.etcd.endpoints:=[]', 'config.auth.anonymous=false']
+
+    async function configWith(...values: string[]): Promise<NodeConfig> {
+      const { data } = await manifestOf('ConfigMap', ...MANAGED, ...values)
+      const config = parse(data['node.yaml']!) as { admin: object }
+      return parseConfig({ ...config, admin: { ...config.admin, token: 'the-token-of-the-secret' } })
+    }
+
+    it('runs managed etcd, serves only TLS, and accepts only the users of the directory', async () => {
+      const files = { certFile: '/run/grapevine/tls/tls.crt' }
+      assert.partialDeepStrictEqual(await configWith(), {
+        coordination: {
+          etcd: { endpoints: ['https://grapevine-2.grapevine-nodes.default.svc.cluster.local:2379'] },
+        },
+        mqtt: { enabled: false, tls: { port: 8883, ...files } },
+        admin: { tls: files },
+        auth: { anonymous: false, directory: true },
+      })
+    })
+
+    it('lets the values override those settings', async () => {
+      const config = await configWith(
+        'config.mqtt.enabled=true',
+        'config.mqtt.tls.certFile=/own.crt',
+        'config.auth.directory=false',
+        'config.auth.passwordFile=/users',
+        'tls.admin=false',
+        'etcd.voters=5',
+        'replicas=5',
+      )
+      const { mqtt, auth, admin, coordination } = config
+      assert.deepEqual(
+        [
+          mqtt.enabled,
+          mqtt.tls.certFile,
+          auth.directory,
+          admin.tls.certFile,
+          coordination.etcd.endpoints.length,
+        ],
+        [true, '/own.crt', false, undefined, 5],
+      )
+    })
+
+    it('refuses fewer pods than voters, except for none', async () => {
+      await assert.rejects(render(...MANAGED, 'replicas=2'), /replicas must be at least 3/)
+      await render(...MANAGED, 'replicas=0')
+    })
+
+    it('points the ServiceMonitor and the Ingress at HTTPS', async () => {
+      assert.partialDeepStrictEqual(
+        await specOf('ServiceMonitor', ...MANAGED, 'serviceMonitor.enabled=true'),
+        {
+          endpoints: [
+            { scheme: 'https', tlsConfig: { ca: { secret: { name: 'grapevine-ca', key: 'ca.crt' } } } },
+          ],
+        },
+      )
+      assert.match(
+        await render(...MANAGED, 'ingress.enabled=true', 'ingress.host=mqtt.example.com'),
+        /appProtocol: https/,
+      )
+      await assert.rejects(render('ingress.enabled=true'), /ingress.host is required/)
+    })
   })
 
   it('keeps a configured zone, and refuses an unknown podAntiAffinity', async () => {

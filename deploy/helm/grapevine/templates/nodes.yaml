@@ -1,22 +1,5 @@
-{{- if not (has .Values.podAntiAffinity (list "required" "preferred")) }}
-{{- fail "podAntiAffinity must be required or preferred" }}
-{{- end }}
-{{- if not (dig "enabled" true .Values.config.admin) }}
-{{- fail "config.admin.enabled must be true: the probes and the preStop hook use the admin port" }}
-{{- end }}
-{{- $scheme := ternary "http" "https" (empty (dig "tls" "certFile" "" .Values.config.admin)) }}
-{{- if ne (eq $scheme "http") (empty .Values.adminCaFile) }}
-{{- fail "set both config.admin.tls and adminCaFile, or neither: the preStop hook verifies the admin certificate with that CA" }}
-{{- end }}
-{{- range $name, $_ := include "grapevine.selector" . | fromYaml }}
-{{- if hasKey ($.Values.podLabels | default dict) $name }}
-{{- fail (printf "podLabels cannot set %s: the StatefulSet and the Services select pods by that label" $name) }}
-{{- end }}
-{{- end }}
-{{- if hasKey (.Values.podAnnotations | default dict) "checksum/config" }}
-{{- fail "podAnnotations cannot set checksum/config: the chart uses it to restart the pods when config changes" }}
-{{- end }}
-{{- $isOnePerHost := eq .Values.podAntiAffinity "required" }}
+{{- $config := include "grapevine.config" . }}
+{{- $voters := include "grapevine.voters" . }}
 {{- $drainSeconds := include "grapevine.seconds" (list "drain.seconds" .Values.drain.seconds 1000) }}
 {{- /* If the value is absent or null, a node drains for up to ten minutes. */}}
 {{- $stopMs := dig "sessions" "drainTimeoutMs" nil .Values.config }}
@@ -26,6 +9,9 @@ kind: StatefulSet
 metadata:
   name: {{ .Release.Name }}
   labels: {{- include "grapevine.labels" . | nindent 4 }}
+  annotations:
+    # For checks.yaml. Kubernetes rewrites the size in the claim template, for example 1.5Gi as 1536Mi.
+    grapevine/storage-size: {{ toString .Values.storage.size | quote }}
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ .Release.Name }}-nodes
@@ -36,24 +22,26 @@ spec:
   template:
     metadata:
       labels:
-        {{- range $name, $value := mergeOverwrite (include "grapevine.labels" . | fromYaml) (.Values.podLabels | default dict) }}
-        {{ quote $name }}: {{ include "grapevine.string" $value }}
-        {{- end }}
+        {{- mergeOverwrite (include "grapevine.labels" . | fromYaml) (.Values.podLabels | default dict) | include "grapevine.strings" | nindent 8 }}
       annotations:
         # Restarts the pods when the configuration changes.
-        checksum/config: {{ toYaml .Values.config | sha256sum }}
-        {{- range $name, $value := .Values.podAnnotations }}
-        {{ quote $name }}: {{ include "grapevine.string" $value }}
+        checksum/config: {{ sha256sum $config }}
+        {{- with .Values.podAnnotations }}
+        {{- include "grapevine.strings" . | nindent 8 }}
         {{- end }}
     spec:
-      # Covers the preStop hook, a drain after SIGTERM, and shutdown.
-      terminationGracePeriodSeconds: {{ add $drainSeconds $stopSeconds 20 }}
-      serviceAccountName: {{ .Release.Name }}
+      # Covers the preStop hook, a drain after SIGTERM, and shutdown, which takes longer with an etcd member.
+      terminationGracePeriodSeconds: {{ add $drainSeconds $stopSeconds (empty $voters | ternary 20 30) }}
+      serviceAccountName: {{ include "grapevine.serviceAccount" . }}
+      automountServiceAccountToken: true
       enableServiceLinks: false
       securityContext:
         {{- .Values.podSecurityContext | required "podSecurityContext is missing; upgrade with --reset-then-reuse-values instead of --reuse-values" | toYaml | nindent 8 }}
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ quote . }}
       {{- end }}
       {{- with .Values.nodeSelector }}
       nodeSelector: {{- toYaml . | nindent 8 }}
@@ -61,111 +49,92 @@ spec:
       {{- with .Values.tolerations }}
       tolerations: {{- toYaml . | nindent 8 }}
       {{- end }}
-      affinity:
-        podAntiAffinity:
-          {{- if $isOnePerHost }}
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {{- include "grapevine.selector" . | nindent 18 }}
-          {{- else }}
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels: {{- include "grapevine.selector" . | nindent 20 }}
-          {{- end }}
+      {{- $affinity := include "grapevine.antiAffinity" . | fromYaml }}
+      {{- range $kind, $rules := .Values.affinity }}{{ $_ := set $affinity $kind $rules }}{{ end }}
+      affinity: {{- toYaml $affinity | nindent 8 }}
       topologySpreadConstraints:
+        {{- with .Values.topologySpreadConstraints }}
+        {{- toYaml . | nindent 8 }}
+        {{- else }}
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {{- include "grapevine.selector" . | nindent 14 }}
-      {{- if not .Values.adminTokenSecret }}
+        {{- end }}
+      {{- if or .Values.initContainers (include "grapevine.generatedSecrets" .) }}
       initContainers:
-        - name: create-token
+        {{- with .Values.initContainers }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+        {{- if include "grapevine.generatedSecrets" . }}
+        - name: prepare
           {{- include "grapevine.container" . | nindent 10 }}
-          # Needs the Kubernetes API only while the secret has no token.
           command:
             - sh
             - -c
-            - >-
-              test -n "$TOKEN" ||
-              exec node /etc/grapevine/create-token.mjs {{ .Release.Name }}-admin /var/run/secrets/kubernetes.io/serviceaccount
+            - |
+              {{- include "grapevine.prepare" . | nindent 14 }}
           env:
-            - name: TOKEN
-              valueFrom: { secretKeyRef: { name: {{ .Release.Name }}-admin, key: token, optional: true } }
-          volumeMounts:
-            - { name: config, mountPath: /etc/grapevine, readOnly: true }
+            {{- include "grapevine.env" (list . true) | nindent 12 }}
+            - name: CERTIFICATE_IP
+              valueFrom: { fieldRef: { fieldPath: status.podIP } }
+        {{- end }}
       {{- end }}
       containers:
         - name: grapevine
           {{- include "grapevine.container" . | nindent 10 }}
-          args: [start, --config, /etc/grapevine/node.yaml, --sessions.restartMarker=/tmp/restarting]
-          env:
-            {{- /* Server-side apply refuses duplicate names, so an entry of extraEnv replaces the chart's. */}}
-            {{- $replaced := dict }}
-            {{- range .Values.extraEnv }}{{ $_ := set $replaced .name true }}{{ end }}
-            {{- range include "grapevine.env" . | fromYamlArray }}
-            {{- if not (hasKey $replaced .name) }}
-            {{- list . | toYaml | nindent 12 }}
-            {{- end }}
-            {{- end }}
-            {{- with .Values.extraEnv }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+          env: {{- include "grapevine.env" (list . false) | nindent 12 }}
           ports:
             {{- range $name, $port := include "grapevine.clientPorts" . | fromYaml }}
             - { name: {{ $name }}, containerPort: {{ $port }} }
             {{- end }}
             - { name: mesh, containerPort: {{ .Values.config.mesh.port }} }
             - { name: admin, containerPort: {{ .Values.config.admin.port }} }
-          # Allows ten minutes for opening the data directory and waiting for etcd; the admin port opens after that.
-          startupProbe:
-            httpGet: { path: /health, port: admin, scheme: {{ upper $scheme }} }
-            periodSeconds: 5
-            failureThreshold: 120
-          # /health stays 200 during an etcd outage, because a restart would not help.
-          livenessProbe:
-            httpGet: { path: /health, port: admin, scheme: {{ upper $scheme }} }
-            periodSeconds: 10
-            timeoutSeconds: 10
-            failureThreshold: 6
-          readinessProbe:
-            httpGet: { path: /ready, port: admin, scheme: {{ upper $scheme }} }
-            periodSeconds: 5
-            timeoutSeconds: 5
-            failureThreshold: 2
+          {{- if .Values.maintenance }}
+          command:
+            - tini
+            - --
+            - sh
+            - -c
+            - |
+              {{ include "grapevine.isVoter" . }} && exec grapevine etcd run --config /etc/grapevine/node.yaml
+              exec sleep infinity
+          {{- else }}
+          args: [start, --config, /etc/grapevine/node.yaml, --sessions.restartMarker=/tmp/restarting]
+          {{- range $kind, $probe := mergeOverwrite (include "grapevine.probes" . | fromYaml) (.Values.probes | default dict) }}
+          {{ $kind }}Probe: {{- toYaml $probe | nindent 12 }}
+          {{- end }}
+          {{- end }}
           lifecycle:
             preStop:
-              # Drains the node unless the StatefulSet will recreate its pod.
+              # The node keeps its sessions only if the hook has announced a restart, so a hook that fails strands nothing.
+              # A pod can be ready before its etcd member has rejoined, so the next voter waits for all members before it restarts.
               exec:
                 command:
                   - sh
                   - -c
-                  - >-
-                    node /etc/grapevine/will-return.mjs "$GRAPEVINE_NODE__ID" /var/run/secrets/kubernetes.io/serviceaccount &&
-                    exec touch /tmp/restarting ||
-                    exec timeout {{ $drainSeconds }} grapevine drain
-                    --admin={{ $scheme }}://127.0.0.1:{{ .Values.config.admin.port }} --rate={{ int64 .Values.drain.ratePerSecond }}
-          volumeMounts:
-            - { name: data, mountPath: /var/lib/grapevine }
-            # Workers communicate over Unix sockets in the temporary directory.
-            - { name: tmp, mountPath: /tmp }
-            - { name: config, mountPath: /etc/grapevine/node.yaml, subPath: node.yaml, readOnly: true }
-            - { name: config, mountPath: /etc/grapevine/will-return.mjs, subPath: will-return.mjs, readOnly: true }
-            {{- range $index, $name := .Values.secrets }}
-            - { name: secret-{{ $index }}, mountPath: /etc/grapevine/secrets/{{ $name }}, readOnly: true }
-            {{- end }}
+                  - |
+                    node /etc/grapevine/will-return.mjs "$GRAPEVINE_NODE__ID" /var/run/secrets/kubernetes.io/serviceaccount ||
+                      exec timeout {{ $drainSeconds }} grapevine drain --admin={{ include "grapevine.adminScheme" . }}://127.0.0.1:{{ .Values.config.admin.port }} --rate={{ int64 .Values.drain.ratePerSecond }}
+                    touch /tmp/restarting
+                    {{- if $voters }}
+                    {{ include "grapevine.isVoter" . }} || exit 0
+                    exec timeout {{ min 120 $drainSeconds }} sh -c 'until grapevine etcd status --config /etc/grapevine/node.yaml; do sleep 2; done'
+                    {{- end }}
       volumes:
         - name: tmp
           emptyDir: {}
+        - name: certificates
+          emptyDir: { medium: Memory }
         - name: config
           configMap: { name: {{ .Release.Name }} }
         {{- range $index, $name := .Values.secrets }}
         - name: secret-{{ $index }}
           secret: { secretName: {{ $name }} }
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
   volumeClaimTemplates:
     - metadata:

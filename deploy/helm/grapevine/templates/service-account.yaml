@@ -1,25 +1,30 @@
-# The preStop hook reads the StatefulSet's replica count to tell a restart from a scale-in.
+{{- if not (.Values.serviceAccount).name }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ .Release.Name }}
   labels: {{- include "grapevine.labels" . | nindent 4 }}
+  {{- with (.Values.serviceAccount).annotations }}
+  annotations: {{- include "grapevine.strings" . | nindent 4 }}
+  {{- end }}
 ---
+{{- end }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ .Release.Name }}
   labels: {{- include "grapevine.labels" . | nindent 4 }}
 rules:
+  # The preStop hook reads the replica count to tell a restart from a scale-in.
   - apiGroups: [apps]
     resources: [statefulsets/scale]
     resourceNames: [{{ .Release.Name }}]
     verbs: [get]
-  {{- if not .Values.adminTokenSecret }}
-  # The init container writes the admin token if the secret has none.
+  {{- with include "grapevine.generatedSecrets" . | fromYaml }}
+  # The init container fills these secrets.
   - apiGroups: ['']
     resources: [secrets]
-    resourceNames: [{{ .Release.Name }}-admin]
+    resourceNames: {{ values . | sortAlpha | toJson }}
     verbs: [get, patch]
   {{- end }}
 ---
@@ -30,4 +35,4 @@ metadata:
   labels: {{- include "grapevine.labels" . | nindent 4 }}
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ .Release.Name }} }
 subjects:
-  - { kind: ServiceAccount, name: {{ .Release.Name }}, namespace: {{ .Release.Namespace }} }
+  - { kind: ServiceAccount, name: {{ include "grapevine.serviceAccount" . }}, namespace: {{ .Release.Namespace }} }

@@ -1,6 +1,3 @@
-{{- if not (include "grapevine.clientPorts" .) }}
-{{- fail "config.mqtt.enabled is false, so the Service has no port: set config.mqtt.tls.port" }}
-{{- end }}
 # The Service for clients. It routes to ready nodes only.
 apiVersion: v1
 kind: Service
@@ -12,6 +9,9 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
+  {{- with .Values.service.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
   {{- if .Values.service.sticky }}
   sessionAffinity: ClientIP
   # The longest timeout that Kubernetes allows.
@@ -24,7 +24,12 @@ spec:
   selector: {{- include "grapevine.selector" . | nindent 4 }}
   ports:
     {{- range $name, $port := include "grapevine.clientPorts" . | fromYaml }}
-    - { name: {{ $name }}, port: {{ $port }}, targetPort: {{ $name }} }
+    - name: {{ $name }}
+      port: {{ $port }}
+      targetPort: {{ $name }}
+      {{- with get ($.Values.service.nodePorts | default dict) $name }}
+      nodePort: {{ . }}
+      {{- end }}
     {{- end }}
 ---
 # Headless Service for the individual nodes. It includes nodes that are not ready, because joining and draining nodes need their peers.
