@@ -142,6 +142,11 @@ export class Presence {
     return false
   }
 
+  /** True if the node is inactive although it has joined and has not left. */
+  get hasLostLease(): boolean {
+    return this.#phase !== 'outside' && this.#phase !== 'left' && !this.isActive()
+  }
+
   /** Returns for how long this member was paused during the last `periodMs`. That time does not count as another node's absence. */
   readonly pausedWithin = (periodMs: number): number => this.#pauses?.pausedWithin(periodMs) ?? 0
 

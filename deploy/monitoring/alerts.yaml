@@ -13,8 +13,9 @@ groups:
       - record: cluster:grapevine_targets:count
         expr: count by (cluster, namespace, job, app_kubernetes_io_instance) (instance:grapevine_up)
       - alert: GrapevineNodeDown
+        # A planned restart may take `sessions.restartGraceMs`, by default a minute. A crash raises GrapevineStandsIn sooner.
         expr: instance:grapevine_up == 0
-        for: 30s
+        for: 90s
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.instance }} is down or cannot be scraped'
@@ -30,15 +31,17 @@ groups:
           runbook: Prometheus has no targets
       - alert: GrapevineMemberMissing
         # Expected: one member per scraped worker and promoted replica, plus at least one per target that is down. The listed labels differ
-        # between the targets of one cluster. The last condition finds a node that has also vanished from service discovery.
+        # between the targets of one cluster. The second condition finds a node that has also vanished from service discovery. The start of a
+        # node resets the timer, because the gaps of a rolling restart would otherwise add up.
         expr: >-
-          min without (worker) (grapevine_cluster_members)
+          (min without (worker) (grapevine_cluster_members)
           < ignoring (instance, pod, node, zone, controller_revision_hash, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index)
           group_left
           sum without (worker, instance, pod, node, zone, controller_revision_hash, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index) (
           (grapevine_promoted_replicas + 1) or (grapevine_cluster_members * 0 + 1) or (instance:grapevine_up == 0) + 1)
-          or (min without (worker) (grapevine_cluster_members) and ignoring (worker, kind) grapevine_health_warnings{kind="node-down"} > 0)
-        for: 1m
+          or (min without (worker) (grapevine_cluster_members) and ignoring (worker, kind) grapevine_health_warnings{kind="node-down"} > 0))
+          unless on (cluster, namespace, job, app_kubernetes_io_instance) (time() - process_start_time_seconds < 60 and grapevine_cluster_members)
+        for: 90s
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.instance }} sees only {{ $value }} live cluster members'

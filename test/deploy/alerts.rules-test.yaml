@@ -1,6 +1,7 @@
 # Unit tests of deploy/monitoring/alerts.yaml, for `promtool test rules`. Every node has two workers unless the test says otherwise.
 # Tests without `up` series ignore GrapevineTargetsMissing.
 rule_files: [../../deploy/monitoring/alerts.yaml]
+evaluation_interval: 15s
 tests:
   - name: a single node with workers raises no alert
     interval: 1m
@@ -171,3 +172,18 @@ tests:
         exp_samples:
           - { labels: '{alertname="GrapevineMemberMissing",namespace="eu",instance="a"}', value: 1 }
           - { labels: '{alertname="GrapevineNodeDown",namespace="eu",instance="b"}', value: 1 }
+
+  - name: a rolling restart raises no alert, although each node is down for a minute
+    interval: 15s
+    input_series:
+      - { series: 'up{job="grapevine",instance="a"}', values: 1x3 0x3 1x16 }
+      - { series: 'up{job="grapevine",instance="b"}', values: 1x7 0x3 1x12 }
+      - { series: 'up{job="grapevine",instance="c"}', values: 1x11 0x3 1x8 }
+      - { series: 'process_start_time_seconds{job="grapevine",instance="a"}', values: -900x3 stale _x3 115x16 }
+      - { series: 'process_start_time_seconds{job="grapevine",instance="b"}', values: -900x7 stale _x3 175x12 }
+      - { series: 'process_start_time_seconds{job="grapevine",instance="c"}', values: -900x11 stale _x3 235x8 }
+      - { series: 'grapevine_cluster_members{job="grapevine",instance="a"}', values: 3x3 stale _x3 2x7 3x8 }
+      - { series: 'grapevine_cluster_members{job="grapevine",instance="b"}', values: 3x3 2x3 stale _x3 2x3 3x8 }
+      - { series: 'grapevine_cluster_members{job="grapevine",instance="c"}', values: 3x3 2x7 stale _x3 3x8 }
+    promql_expr_test:
+      - { expr: 'max_over_time(ALERTS{alertstate="firing"}[6m])', eval_time: 6m, exp_samples: [] }

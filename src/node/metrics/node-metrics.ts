@@ -166,7 +166,7 @@ export function nodeMetrics(broker: CoreParts, unlinkedCount: () => number): Met
       () => coordinator.members.length,
     ),
     gauge('cluster_suspended', '1 while this node is suspended because it cannot renew its lease.', () =>
-      coordinator.mayAcknowledge() ? 0 : 1,
+      coordinator.presence.hasLostLease ? 1 : 0,
     ),
     gauge(
       'cluster_promised',

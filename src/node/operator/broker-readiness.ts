@@ -139,7 +139,7 @@ function skewCheck({ aheadMs, disputedBy }: ClockSkew): ReadinessCheck {
 }
 
 function coordinationState(view: BrokerView): Pick<ReadinessCheck, 'kind' | 'detail'> {
-  const { isOwner, isOnPeerLeases, isIsolated, storeRefusal } = view
+  const { isOwner, isOnPeerLeases, isIsolated, storeRefusal, phase } = view
   if (storeRefusal !== undefined)
     return {
       kind: 'etcd-refusing',
@@ -147,7 +147,8 @@ function coordinationState(view: BrokerView): Pick<ReadinessCheck, 'kind' | 'det
     }
   if (!isOwner)
     return {
-      kind: 'node-suspended',
+      // Every start and stop passes through a moment without a lease.
+      kind: phase === 'serving' ? 'node-suspended' : 'not-ready',
       detail: 'no lease: the coordination store is unavailable, or the node has not joined',
     }
   if (isIsolated)
