@@ -32,19 +32,13 @@ export class Secret {
    * Adds the result of `create`, unless the secret has `key`, and returns all of its values. Several pods may call this at once and get the
    * same values, because the API accepts only the first write to a version of the secret.
    */
-  async ensure(
-    key: string,
-    create: () => Values | Promise<Values>,
-    annotations: Values = {},
-  ): Promise<Values> {
+  async ensure(key: string, create: (present: Values) => Values | Promise<Values>): Promise<Values> {
     let secret = await this.#request('GET')
     while (!secret.data?.[key]) {
-      const metadata = { resourceVersion: secret.metadata.resourceVersion, annotations }
-      secret = await this.#request('PATCH', { metadata, stringData: await create() })
+      const metadata = { resourceVersion: secret.metadata.resourceVersion }
+      secret = await this.#request('PATCH', { metadata, stringData: await create(valuesOf(secret)) })
     }
-    return Object.fromEntries(
-      Object.entries(secret.data).map(([name, value]) => [name, Buffer.from(value, 'base64').toString()]),
-    )
+    return valuesOf(secret)
   }
 
   /** Returns the secret as it is after the request, also if another pod has written it first. */
@@ -76,4 +70,10 @@ export class Secret {
     }
     return this.#request('GET')
   }
+}
+
+function valuesOf({ data = {} }: SecretObject): Values {
+  return Object.fromEntries(
+    Object.entries(data).map(([key, value]) => [key, Buffer.from(value, 'base64').toString()]),
+  )
 }

@@ -179,11 +179,23 @@ tests:
       - { series: 'up{job="grapevine",instance="a"}', values: 1x3 0x3 1x16 }
       - { series: 'up{job="grapevine",instance="b"}', values: 1x7 0x3 1x12 }
       - { series: 'up{job="grapevine",instance="c"}', values: 1x11 0x3 1x8 }
-      - { series: 'process_start_time_seconds{job="grapevine",instance="a"}', values: -900x3 stale _x3 115x16 }
-      - { series: 'process_start_time_seconds{job="grapevine",instance="b"}', values: -900x7 stale _x3 175x12 }
-      - { series: 'process_start_time_seconds{job="grapevine",instance="c"}', values: -900x11 stale _x3 235x8 }
+      - {
+          series: 'process_start_time_seconds{job="grapevine",instance="a"}',
+          values: -900x3 stale _x3 115x16,
+        }
+      - {
+          series: 'process_start_time_seconds{job="grapevine",instance="b"}',
+          values: -900x7 stale _x3 175x12,
+        }
+      - {
+          series: 'process_start_time_seconds{job="grapevine",instance="c"}',
+          values: -900x11 stale _x3 235x8,
+        }
       - { series: 'grapevine_cluster_members{job="grapevine",instance="a"}', values: 3x3 stale _x3 2x7 3x8 }
-      - { series: 'grapevine_cluster_members{job="grapevine",instance="b"}', values: 3x3 2x3 stale _x3 2x3 3x8 }
+      - {
+          series: 'grapevine_cluster_members{job="grapevine",instance="b"}',
+          values: 3x3 2x3 stale _x3 2x3 3x8,
+        }
       - { series: 'grapevine_cluster_members{job="grapevine",instance="c"}', values: 3x3 2x7 stale _x3 3x8 }
     promql_expr_test:
       - { expr: 'max_over_time(ALERTS{alertstate="firing"}[6m])', eval_time: 6m, exp_samples: [] }

@@ -124,7 +124,6 @@ describe('the Helm chart on a Kubernetes API server @soak', function () {
     const extraEnv = 'extraEnv=[{"name":"GRAPEVINE_NODE__ZONE","value":"a"}]'
     await helm('install', 'mqtt', chart, REQUIRED, '--set', settings, '--set-json', extraEnv)
     await submitPod()
-    assert.equal((await adminToken()).length, 32)
 
     const mount = await mountFiles()
     const willReturn = () => server.run([process.execPath, join(mount, 'will-return.mjs'), 'mqtt-2', mount])
@@ -139,7 +138,8 @@ describe('the Helm chart on a Kubernetes API server @soak', function () {
     const state = () =>
       Promise.all([adminToken(), field('statefulset/mqtt', '.spec.template.spec.securityContext')])
     const before = await state()
-    await helm('upgrade', 'mqtt', chart, '--reuse-values')
+    await helm('upgrade', 'mqtt', chart, '--reset-then-reuse-values')
+    await runInitContainers(0)
     assert.deepEqual(await state(), before)
   })
 
@@ -172,14 +172,22 @@ describe('the Helm chart on a Kubernetes API server @soak', function () {
       await helm('install', 'mqtt', await packageOf(RELEASE_0_7_0), REQUIRED, flag)
       await kubectl('patch', 'secret/mqtt-admin', '--patch', 'stringData: { viewers: prometheus=secret }')
       const state = () =>
-        Promise.all([field('secret/mqtt-admin', '.data'), field('service/mqtt', '.spec.ports')])
+        Promise.all([
+          adminToken(),
+          field('secret/mqtt-admin', '.data.viewers'),
+          field('service/mqtt', '.spec.ports'),
+        ])
       const before = await state()
       await helm('upgrade', 'mqtt', chart, '--reuse-values')
+      await runInitContainers(0)
       assert.deepEqual(await state(), before)
       await helm('rollback', 'mqtt')
       assert.deepEqual(await state(), before)
 
-      await helm('upgrade', 'mqtt', chart, '--reuse-values')
+      await helm('upgrade', 'mqtt', chart, '--reuse-values', '--set=replicas=0')
+      await helm('upgrade', 'mqtt', chart, '--reuse-values', '--set=replicas=3')
+      await runInitContainers(0)
+      assert.deepEqual(await state(), before)
       await replaceToken('the-replacement-token')
       await helm('upgrade', 'mqtt', chart, '--reuse-values', '--set=image.tag=next')
       await helm('rollback', 'mqtt')

@@ -108,7 +108,15 @@ describe('the files in deploy/', () => {
     const names = await readdir(join(root, 'deploy'), { recursive: true, withFileTypes: true })
     const files = names.filter(entry => entry.isFile()).map(entry => join(entry.parentPath, entry.name))
     let count = 0
-    const pages = ['DEPLOY', 'SYSTEMD', 'DOCKER', 'KUBERNETES', 'KUBERNETES-OPERATIONS', 'BALANCERS', 'MONITORING']
+    const pages = [
+      'DEPLOY',
+      'SYSTEMD',
+      'DOCKER',
+      'KUBERNETES',
+      'KUBERNETES-OPERATIONS',
+      'BALANCERS',
+      'MONITORING',
+    ]
     for (const file of [...files, ...pages.map(page => join(root, `docs/operate/${page}.md`))]) {
       // Joins command lines that are written as YAML lists.
       const text = (await readFile(file, 'utf8')).replace(/\n +- /g, ' ')
