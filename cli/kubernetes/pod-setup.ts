@@ -13,7 +13,7 @@ import {
 import type { Secret } from './secret.ts'
 
 export async function ensureAdminToken(secret: Secret): Promise<void> {
-  await secret.ensure('token', present => ({ token: present['initial-token'] ?? randomToken() }))
+  await secret.ensure('token', present => ({ token: present['initial-token'] || randomToken() }))
 }
 
 /** Writes `ca.crt`, `tls.crt` and `tls.key` to `dir`. The first pod creates the CA in the secret. */

@@ -190,8 +190,9 @@ describe('the Helm chart on a Kubernetes API server @soak', function () {
       assert.deepEqual(await state(), before)
       await replaceToken('the-replacement-token')
       await helm('upgrade', 'mqtt', chart, '--reuse-values', '--set=image.tag=next')
-      await helm('rollback', 'mqtt')
-      assert.equal(await adminToken(), 'the-replacement-token')
+      await helm('upgrade', 'mqtt', chart, '--reuse-values', '--set=image.tag=last')
+      await helm('rollback', 'mqtt', '4')
+      assert.deepEqual(await state(), ['the-replacement-token', ...before.slice(1)])
     })
 
   it('gives all pods certificates from the same CAs, and creates the etcd cluster only once', async () => {

@@ -148,7 +148,7 @@ function coordinationState(view: BrokerView): Pick<ReadinessCheck, 'kind' | 'det
   if (!isOwner)
     return {
       // Every start and stop passes through a moment without a lease.
-      kind: phase === 'serving' ? 'node-suspended' : 'not-ready',
+      ...(phase === 'serving' && { kind: 'node-suspended' }),
       detail: 'no lease: the coordination store is unavailable, or the node has not joined',
     }
   if (isIsolated)

@@ -12,16 +12,15 @@ metadata:
   labels: {{- include "grapevine.labels" . | nindent 4 }}
   annotations: { grapevine/token-created-by: pod }
 {{- /*
-Charts before 0.8.0 rendered the token, so the first upgrade deletes it. The init container puts it back from this key.
+Charts before 0.8.0 rendered the token, so the first upgrade deletes it. The init container puts it back from `initial-token`. That key then
+stays, empty, because a client-side apply deletes all keys when `data` disappears.
 */}}
 {{- $present := lookup "v1" "Secret" .Release.Namespace $name }}
-{{- $token := dig "data" "token" "" $present }}
-{{- $isCurrent := dig "metadata" "annotations" "grapevine/token-created-by" "" $present }}
-{{- if not (and $token $isCurrent) }}
-{{- with $token | default (dig "data" "initial-token" "" $present) }}
-data:
-  initial-token: {{ . }}
-{{- end }}
+{{- $data := $present.data | default dict }}
+{{- if and $data.token (not (dig "metadata" "annotations" "grapevine/token-created-by" "" $present)) }}
+data: { initial-token: {{ quote $data.token }} }
+{{- else if hasKey $data "initial-token" }}
+data: { initial-token: {{ empty $data.token | ternary (get $data "initial-token") "" | quote }} }
 {{- end }}
 {{- end }}
 {{- if include "grapevine.generatesTls" . }}
