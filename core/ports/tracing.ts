@@ -91,10 +91,6 @@ export interface PublishObserver {
 export interface MessageTracer extends PublishObserver {
   /** Records an outcome for one recipient, if a trace shows it. `qos` is that of the delivery. */
   delivery(recipient: ClientId, message: TracedMessage, outcome: DeliveryOutcome, qos?: QoS): void
-  /** Like `delivery`, for a message that has entered the recipient's queue at this position. */
-  queued(recipient: ClientId, message: TracedMessage, position: number): void
-  /** Like `delivery`, for a message that was deleted from disk without being read. */
-  discardedAt(recipient: ClientId, position: number, outcome: DeliveryOutcome): void
 }
 
 export interface TraceSource {

@@ -6,7 +6,6 @@
  * stored spans are all bounded. Invariant: `TracePoint.tracer` is set exactly while some trace is in the phase
  * `taking` on this node.
  */
-import { evictOldest } from '../../core/collections/evict-oldest.ts'
 import type { DeliveryOutcome, PublishStop } from '../../core/delivery-outcome.ts'
 import type { ClientId, NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
@@ -80,8 +79,6 @@ export class PublishTracer implements TraceControl, MessageTracer, DiscardObserv
   readonly #received = new Map<NodeId, { readonly sequence: number; readonly span: OpenSpan }[]>()
   /** The messages that the hook or the rules have made, each with the one that its publisher sent. */
   readonly #originals = new WeakMap<Publication, TracedMessage>()
-  /** The traced messages that were queued, by position and client id. */
-  readonly #queued = new Map<string, TracedMessage>()
   #wallOffsetMs = 0
 
   constructor(components: TracerComponents) {
@@ -172,8 +169,7 @@ export class PublishTracer implements TraceControl, MessageTracer, DiscardObserv
     for (const [{ clientId }, reason] of skipped) this.delivery(clientId, publication, reason)
   }
 
-  /** Returns true if a trace shows the outcome. */
-  delivery(recipient: ClientId, message: TracedMessage, outcome: DeliveryOutcome, qos?: QoS): boolean {
+  delivery(recipient: ClientId, message: TracedMessage, outcome: DeliveryOutcome, qos?: QoS): void {
     const current = this.#currentFor(message)
     for (const selection of current?.selections ?? []) selection.follow(message, current!.span.context)
     // An acknowledgement alone would show a message that was sent before the trace.
@@ -187,21 +183,6 @@ export class PublishTracer implements TraceControl, MessageTracer, DiscardObserv
       const attributes = deliveryAttributes(message, recipient, outcome, qos)
       this.#open(traces, { name: 'deliver', context, parentSpanId: parent.spanId, attributes }).end()
     }
-    return byParent.keys().some(parent => parent !== undefined)
-  }
-
-  queued(recipient: ClientId, message: TracedMessage, position: number): void {
-    const { topic, qos, publisher, id } = message
-    if (!this.delivery(recipient, message, 'queued') || id === undefined) return
-    evictOldest(
-      this.#queued.set(`${position}/${recipient}`, { topic, qos, publisher, id }),
-      limits.traceSpansMax,
-    )
-  }
-
-  discardedAt(recipient: ClientId, position: number, outcome: DeliveryOutcome): void {
-    const message = this.#queued.get(`${position}/${recipient}`)
-    if (message !== undefined) this.delivery(recipient, message, outcome)
   }
 
   discarded({ kind, name, publication, reason }: Discard): void {
@@ -344,7 +325,6 @@ export class PublishTracer implements TraceControl, MessageTracer, DiscardObserv
     if (this.#running().length > 0) return
     this.#components.point.tracer = undefined
     this.#components.discards.observers.delete(this)
-    this.#queued.clear()
     this.#unsent.clear()
     this.#received.clear()
   }

@@ -165,6 +165,12 @@ describe('trace and explain, compared with what subscribers receive on three nod
     await trace.shows('slow sent', 'slow acknowledged')
   })
 
+  it('shows a message that the client rejects', async () => {
+    await subscribe(1, 'picky', 1, { customHandleAcks: (_topic, _payload, _packet, done) => done(0x80) })
+    await publish('t/a')
+    await trace.shows('picky sent', 'picky not-delivered rejected')
+  })
+
   it('shows that an offline client misses a message that is published or subscribed at QoS 0', async () => {
     await subscribeAndLeave(1, 'away')
     await subscribeAndLeave(2, 'away0', 0)

@@ -112,7 +112,7 @@ describe('PublishTracer', () => {
     ])
   })
 
-  it('ends the spans of a QoS 0 message when it is sent and matched', async () => {
+  it('ends the spans of a QoS 0 message when it is sent and delivered', async () => {
     const [tracer] = [traceOn(a, 1), traceOn(b, 2)]
     const name = tracer.start(request)
     await clock.advance(50)
@@ -143,6 +143,7 @@ describe('PublishTracer', () => {
     assert.equal(a.local.point.tracer, tracer)
     await clock.advance(1000)
     assert.equal(a.local.point.tracer, undefined)
+    assert.equal(a.local.discards.observers.size, 0)
     publish(1)
     assert.equal(read(tracer, name).length, 0)
     assert.equal(tracer.read(name ?? '', 0)?.isOver, false)
@@ -161,6 +162,19 @@ describe('PublishTracer', () => {
     await clock.advance(50)
     assert.equal(read(tracer, name).filter(span => span.name === 'publish').length, 2)
     assert.equal(read(tracer, none).length, 0)
+  })
+
+  it('shows a limited number of recipients per message, but always the traced client', () => {
+    const tracer = traceOn(a, 1)
+    const [ofTopic, ofClient] = [tracer.start(request), tracer.start({ ...request, clientId: 'last' })]
+    const message = publication('x', 0)
+    for (let i = 0; i < 2 * limits.traceRecipientsMax; i++) tracer.delivery(`c${i}`, message, 'sent')
+    tracer.delivery('last', message, 'sent')
+    assert.equal(read(tracer, ofTopic).length, limits.traceRecipientsMax)
+    assert.deepEqual(
+      read(tracer, ofClient).map(({ attributes }) => attributes['grapevine.recipient']),
+      ['last'],
+    )
   })
 
   it('reports spans that are still open when the trace ends', async () => {

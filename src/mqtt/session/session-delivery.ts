@@ -262,7 +262,7 @@ export abstract class SessionDelivery extends SessionSending {
     this.existingHistory?.arrival?.noteQueued(message)
     const copyCount = overlaps.copyCount(match)
     if (maySend && copyCount === 1 && this.sendAtOnce(queue, message, publication)) return true
-    this.tracer?.queued(this.clientId, publication, position)
+    this.tracer?.delivery(this.clientId, publication, 'queued')
     if (publication.expiresAtMs !== undefined)
       this.services.sweeper.add(this, position, publication.expiresAtMs)
     const mayUnload = this.isJournaled && !this.keepsForMerging(queue)

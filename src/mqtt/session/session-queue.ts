@@ -274,7 +274,6 @@ export abstract class SessionQueue implements Backlog {
 
   /** Like `discard`, for a message that has left the queue, and is still in the journal. */
   discardAt(position: number, reason: DiscardReason, publication?: Publication, wasSent = false): void {
-    if (publication === undefined) this.tracer?.discardedAt(this.clientId, position, reason)
     this.services.journal.atomically(() => {
       this.discard(reason, publication, wasSent)
       this.forget(position)
