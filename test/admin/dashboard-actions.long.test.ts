@@ -74,6 +74,40 @@ describe('actions in the dashboard', function () {
     assert.deepEqual(received, ['once/click', 'once/key', 'once/slow'])
   })
 
+  it('does not report a dropped message as published', async () => {
+    await ui.api('PUT', 'rules', { rules: [{ name: 'quiet', filters: ['noise'], drop: true }] })
+    await ui.open('messages')
+    for (const [topic, outcome] of [
+      ['noise', /^Not published to noise: .*quiet/],
+      ['$queue/absent/1', /the durable queue is full, or not declared/],
+    ] as const) {
+      await ui.page.getByLabel('Topic', { exact: true }).fill(topic)
+      await ui.press('Publish')
+      await assertInView(ui.page.getByText(outcome))
+      assert.equal(await ui.page.getByText(/^Published/).count(), 0)
+    }
+  })
+
+  it('traces a message that a rule drops, and keeps the focus as further ones arrive', async () => {
+    await ui.api('PUT', 'rules', { rules: [{ name: 'quiet', filters: ['noise/#'], drop: true }] })
+    const sensor = await ui.mesh.connect(0, 'sensor')
+    const way = (topic: string) => ui.page.getByRole('list', { name: `A message on ${topic}` })
+    // The trace must outlast the test on a slow machine.
+    await ui.page.route(/v1\/traces$/, route =>
+      route.continue({ postData: { ...(route.request().postDataJSON() as object), seconds: 120 } }),
+    )
+    await ui.open('routing')
+    await ui.press('Trace')
+    await ui.shows('Tracing for')
+    await sensor.publishAsync('noise/1', 'x', { qos: 1 })
+    await way('noise/1').getByText(/quiet/).waitFor()
+    await way('noise/1').getByRole('link').focus()
+    await sensor.publishAsync('noise/2', 'x', { qos: 1 })
+    await way('noise/2').waitFor()
+    assert.ok(await hasFocus(way('noise/1').getByRole('link')))
+    await ui.screenshot('dropped-trace')
+  })
+
   it('creates a queue with the filters and the dead-letter queue that were meant', async () => {
     const filters = ui.page.getByLabel('Topic filters')
     await ui.open('queues')

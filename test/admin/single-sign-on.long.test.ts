@@ -96,7 +96,7 @@ describe('single sign-on through oauth2-proxy, on three nodes with workers', fun
     const page = await signIn('bob')
     await page.getByText('Signed in as bob@example.com, a viewer').waitFor()
     await followLink(page, 'Operations')
-    await page.getByText('The node accepts clients').waitFor()
+    await page.getByText(/^\S+ accepts clients/).waitFor()
     assert.equal(await page.locator('fieldset:disabled').first().isVisible(), true)
     assert.equal(await send(page, 'POST', 'nodes/c/api/v1/drain'), 403)
     await assertAudits(nodes[2], { who: 'bob@example.com', through: 'a', outcome: 'FORBIDDEN' })

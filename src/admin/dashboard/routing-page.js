@@ -18,6 +18,8 @@ import {
 } from './dom.js'
 import { LiveView } from './live-view.js'
 import { NodeChoice } from './node-choice.js'
+import { redraw } from './redraw.js'
+import { currentRound } from './refresh.js'
 import { subscriberList } from './subscriber-list.js'
 import { traceLists } from './trace-lists.js'
 
@@ -40,12 +42,14 @@ export function routingPage(main) {
   const follow = element('button', {}, 'Trace')
   let isOpen = true
 
-  async function explain() {
+  /** @param {AbortSignal} round */
+  async function explain(round) {
     routedTopic = ''
     if (param('topic') === '') return ''
     const query = new URLSearchParams({ topic: param('topic'), qos: qos.value })
     /** @type {ExplanationView} */
     const explanation = await ask(`api/v1/explain?${query}`, { node: choice.node })
+    round.throwIfAborted()
     routedTopic = explanation.routedTopic ?? explanation.topic
     return [...matchingRules(explanation), ...explained(explanation)]
   }
@@ -74,7 +78,7 @@ export function routingPage(main) {
         spans.push(...page.spans)
         isOver = page.over
         missing.replaceChildren(missingData(page, 'The trace is incomplete.'))
-        if (page.spans.length > 0) ways.replaceChildren(...traceLists(spans))
+        if (page.spans.length > 0) redraw(ways, traceLists(spans))
         await new Promise(resolve => setTimeout(resolve, 500))
       }
       state.textContent = spans.length === 0 ? 'No matching message was published.' : ''
@@ -111,8 +115,9 @@ export function routingPage(main) {
   return {
     async update(status) {
       choice.update(status)
+      const round = currentRound()
       await answer.update()
-      subscribers.update()
+      if (!round.aborted) subscribers.update()
     },
     close: () => {
       isOpen = false

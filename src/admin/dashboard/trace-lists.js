@@ -41,13 +41,15 @@ function traceList(spans) {
   const latest = new Map(deliveries.map(span => [recipientKey(span), span]))
   return element(
     'ol',
-    { class: 'way', 'aria-label': `A message on ${topic}` },
+    { class: 'way', 'aria-label': `A message on ${topic}`, 'data-key': spans[0]?.traceId },
     element('li', { class: 'head' }, element('strong', {}, untrusted(topic)), origin(attributes)),
     hops.map(span => {
       const { name, nodeId, attributes: own, events } = span
       const bar = element('span')
       bar.style.left = share(span.startMs - startMs)
       bar.style.width = share(span.endMs - span.startMs)
+      // The Content Security Policy does not let `redraw` copy a style attribute.
+      bar.dataset['content'] = bar.style.cssText
       const shownCount = new Set(deliveries.filter(one => one.parentSpanId === span.spanId).map(recipientKey))
         .size
       const isStopped = events.some(event => event.name === 'stopped')
