@@ -21,9 +21,11 @@ export function readEtcdStatus(config: NodeConfig, clock: Clock): Promise<Manage
     const status = statusOf(survey)
     const self = survey.voters.find(({ nodeId }) => nodeId === config.node.id)
     if (self === undefined || !survey.faults.has(self.clientUrl)) return status
-    const version = await programVersion(config.coordination.etcd).catch(() => undefined)
-    const conflict = version && (await joinConflict({ admin, self }, version, survey))
-    return conflict ? { ...status, warnings: [...status.warnings, `${self.nodeId}: ${conflict}`] } : status
+    const conflict = await programVersion(config.coordination.etcd)
+      .then(version => joinConflict({ admin, self }, version, survey))
+      .catch(() => undefined)
+    if (conflict === undefined) return status
+    return { ...status, warnings: [...status.warnings, `${self.nodeId}: ${conflict}`] }
   })
 }
 

@@ -1,47 +1,64 @@
 /** Compares a voter's etcd program with the cluster in which it is about to run. */
+import type { MemberVersions } from '../../coordination/etcd/etcd-admin.ts'
 import { versionConflict } from '../../coordination/etcd/etcd-versions.ts'
+import { GrapevineError } from '../../core/errors.ts'
 import type { MemberContext } from './member-context.ts'
 import type { MemberIdentity } from './member-directory.ts'
 import type { Survey } from './survey.ts'
 
 type Context = Pick<MemberContext, 'admin' | 'self'>
 
-/** Returns why etcd `version` must not join the survey's cluster, or undefined if it may or there is none. */
+/**
+ * Returns why etcd `version` must not join the survey's cluster, or undefined if it may or there is none. Throws ETCD_UNREACHABLE if no
+ * member states its versions.
+ */
 export async function joinConflict(
   context: Context,
   version: string,
   survey: Survey,
 ): Promise<string | undefined> {
-  const { cluster } = survey
-  if (cluster === undefined) return undefined
-  return resumeConflict(context, version, survey, {
-    clusterId: cluster.clusterId,
-    clusterVersion: cluster.version,
-  })
+  if (survey.cluster === undefined) return undefined
+  const peers = await askPeers(context, survey, survey.cluster.clusterId)
+  if (peers.length > 0) return conflictWith(version, peers, undefined)
+  throw new GrapevineError(
+    'ETCD_UNREACHABLE',
+    `no other voter responds to ${context.self.nodeId} on its peer port; open coordination.etcd.managed.peerPort between the voters`,
+  )
 }
 
-/**
- * Returns why etcd `version` must not run in the cluster of this identity, or undefined if it may. The identity's cluster version counts
- * only if no other member states one.
- */
+/** Returns why etcd `version` must not run on the data of this identity, or undefined if it may. */
 export async function resumeConflict(
-  { admin, self }: Context,
+  context: Context,
   version: string,
-  { voters, cluster }: Survey,
+  survey: Survey,
   { clusterId, clusterVersion }: MemberIdentity,
 ): Promise<string | undefined> {
+  return conflictWith(version, await askPeers(context, survey, clusterId), clusterVersion)
+}
+
+/** Returns the versions of the other members of this cluster that respond. */
+async function askPeers(
+  { admin, self }: Context,
+  { voters, cluster }: Survey,
+  clusterId: string | undefined,
+): Promise<MemberVersions[]> {
   const peerUrls = new Set([...voters, ...(cluster?.members ?? [])].map(({ peerUrl }) => peerUrl))
   peerUrls.delete(self.peerUrl)
   const answers = await Promise.all([...peerUrls].map(url => admin.versions(url).catch(() => undefined)))
-  const peers = answers.filter(answer => answer !== undefined).filter(peer => peer.clusterId === clusterId)
-  // A member that is catching up may still state an earlier version.
+  return answers.filter(answer => answer !== undefined).filter(peer => peer.clusterId === clusterId)
+}
+
+/** `recorded` is the cluster version to assume if no peer states one. */
+function conflictWith(
+  version: string,
+  peers: readonly MemberVersions[],
+  recorded: string | undefined,
+): string | undefined {
+  // A member that is catching up may still state an earlier cluster version.
   const latest = peers
     .flatMap(peer => peer.clusterVersion ?? [])
-    .sort(new Intl.Collator('en', { numeric: true }).compare)
+    .sort((a, b) => a.localeCompare(b, 'en', { numeric: true }))
     .at(-1)
-  return versionConflict(
-    version,
-    peers.map(peer => peer.version),
-    latest ?? clusterVersion,
-  )
+  const running = peers.map(peer => peer.version)
+  return versionConflict(version, running, latest ?? recorded)
 }

@@ -102,6 +102,16 @@ describe('a managed etcd', function () {
     await cluster.logged('b', /etcd.member-promoted/)
   })
 
+  it('is not joined by a voter whose etcd is several minor versions ahead', async () => {
+    const program = (cluster.etcdPrograms['b'] = cluster.path('program'))
+    await writeFile(program, '#!/bin/sh\necho etcd Version: 3.99.0\n', { mode: 0o755 })
+    await cluster.request('a', 'init')
+    await cluster.supervise('a', 'b')
+    await cluster.logged('b', /etcd.(version-refused|member-started)/)
+    assert.match(cluster.log('b'), /etcd 3\.99\.0 cannot run in this cluster.*; install etcd 3\.\d or 3\.\d /)
+    assert.equal((await cluster.status()).members[1]?.state, 'not-joined')
+  })
+
   it('is still founded if etcd fails at its first start', async () => {
     const program = cluster.path('program')
     const failOnce = `[ "$1" != --version ] && mkdir "$0.failed" 2>/dev/null && exit 1`

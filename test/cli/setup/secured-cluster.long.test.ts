@@ -109,6 +109,11 @@ describe('a cluster from one token, in network namespaces', function () {
     await enqueue('a', 'first')
     await lab.lose('a')
     await assert.rejects(lab.init(), /CLUSTER_CONFLICT/)
+    await lab.shell('a', `printf '#!/bin/sh\\necho etcd Version: 3.99.0' > later-etcd && chmod +x later-etcd`)
+    await assert.rejects(
+      lab.join('a', '--node.id a --coordination.etcd.managed.program ./later-etcd'),
+      /etcd 3\.99\.0 cannot run in this cluster/,
+    )
     await lab.join('a')
     await lab.start('a').untilReady()
     await healthy('a')
