@@ -141,7 +141,7 @@ describe('receipts', function () {
       assertOrigins(sentAtMs)
     })
 
-  it('report the messages of a session that expires during the failover of its node', async () => {
+  it('report the messages of a session that expires after the failover of its node', async () => {
     await start()
     await offlineDevice()
     const sender = await backend()
@@ -153,6 +153,18 @@ describe('receipts', function () {
     await cluster.pass(60)
     assert.deepEqual(outcomes(), ['cmd/open session-expired'])
     assertOrigins(sentAtMs)
+  })
+
+  it('report a message that a promoted replica drops', async () => {
+    await start({ queueBytesMax: 1024 })
+    await offlineDevice()
+    const sender = await backend()
+    node(0).shouldRestart = false
+    node(0).loseMachine()
+    await cluster.pass(1)
+    sender.publish('cmd/large', 'x'.repeat(2000))
+    await cluster.pass(15)
+    assert.partialDeepStrictEqual(receipts(), [{ nodeId: 'node-0', reason: 'full', publisher: BACKEND }])
   })
 
   it('name a queue, for a message that was done or purged', async () => {
