@@ -7,7 +7,7 @@ import type { NoteFile } from '../../core/ports/note-file.ts'
 import type { NodeId, DataDirIdentity } from '../../core/ids.ts'
 import { tryParseJson } from '../../core/json-value.ts'
 import { MANAGED_ETCD_DIR } from '../../core/managed-etcd-dir.ts'
-import { makePrivate } from '../system/private-directory.ts'
+import { describeAccount, makePrivate } from '../system/private-directory.ts'
 
 const MARKER_FILE = 'grapevine.json'
 /** Holds the member id under which the node last joined, if that differs from its configured id (after a failover). */
@@ -254,7 +254,7 @@ function unusable(dir: string, error: unknown): GrapevineError {
   return new GrapevineError(
     'DATA_DIR_UNWRITABLE',
     `the data directory ${resolve(dir)} cannot be used (${systemErrorCode(error) ?? errorMessage(error)}); ` +
-      'check its path, permissions and free space, or choose another with --node.dataDir',
+      `check its path and free space, and that ${describeAccount()} may write to it, or choose another with --node.dataDir`,
     { cause: error },
   )
 }

@@ -28,3 +28,8 @@ async function restrict(path: string): Promise<void> {
     // Some file systems have no modes; their mount options decide.
   }
 }
+
+/** Names the account of this process for an error message. In a container, it often has only a number. */
+export function describeAccount(): string {
+  return process.geteuid === undefined ? 'this user' : `uid ${process.geteuid()}`
+}

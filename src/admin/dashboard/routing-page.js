@@ -184,7 +184,7 @@ function explained(explanation) {
       element('span', {}, 'by ', untrusted(filter)),
     ]),
     ...nodes.list.map(({ nodeId: there, reasons, linkUp, throughOutbox }) => [
-      'a forward to the node',
+      'clients of that node',
       untrusted(there),
       element(
         'span',
