@@ -47,6 +47,6 @@
 {{- end }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name | dig "metadata" "annotations" "grapevine/storage-size" "" }}
 {{- if ne . (toString $.Values.storage.size) }}
-{{- fail (printf "storage.size is %s, and Kubernetes cannot change it in an existing StatefulSet: see \"Grow the volumes\" in docs/operate/KUBERNETES.md" .) }}
+{{- fail (printf "storage.size is %s, and Kubernetes cannot change it in an existing StatefulSet: see \"Grow the volumes\" in docs/operate/KUBERNETES-OPERATIONS.md" .) }}
 {{- end }}
 {{- end }}
