@@ -1,5 +1,4 @@
 /** Compares a planned node with the voters that are running. A starting node applies its own checks, so these only fail earlier. */
-import { versionConflict } from '../../coordination/etcd/etcd-versions.ts'
 import { clusterConflict, GrapevineError } from '../../core/errors.ts'
 import { setupFailed } from '../errors.ts'
 import type { Clock } from '../../core/ports/clock.ts'
@@ -7,6 +6,7 @@ import { votersOf } from '../../src/config/etcd-voters.ts'
 import { programVersion } from '../../src/managed-etcd/etcd-program.ts'
 import { MemberDirectory } from '../../src/managed-etcd/member-directory.ts'
 import { isResponding, surveyWithAuthority } from '../../src/managed-etcd/survey.ts'
+import { surveyConflict } from '../../src/managed-etcd/version-check.ts'
 import { isListening } from '../../src/managed-etcd/voter-ports.ts'
 import type { ClusterToken } from './cluster-token.ts'
 import type { NodePlan } from './node-plan.ts'
@@ -63,8 +63,7 @@ export async function checkJoin(
       `the list of voters lacks ${unlisted.name}, which is running at ${unlisted.clientUrl}; pass the current list with --voters, or stop that node if it is being replaced`,
     )
   if (isVoter) {
-    const versions = survey.healthy.map(({ version }) => version)
-    const conflict = versionConflict(await programVersion(config.coordination.etcd), versions, undefined)
+    const conflict = surveyConflict(await programVersion(config.coordination.etcd), survey)
     if (conflict !== undefined) throw clusterConflict(conflict)
   }
   return true

@@ -36,6 +36,12 @@ export async function resumeConflict(
   return conflictWith(version, await askPeers(context, survey, clusterId), clusterVersion)
 }
 
+/** A weaker `joinConflict` for a machine that has no certificate yet. It does not cover the members that are down. */
+export function surveyConflict(version: string, { healthy }: Survey): string | undefined {
+  const running = healthy.map(report => report.version)
+  return versionConflict(version, running, undefined)
+}
+
 /** Returns the versions of the other members of this cluster that respond. */
 async function askPeers(
   { admin, self }: Context,
