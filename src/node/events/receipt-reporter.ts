@@ -10,12 +10,11 @@ import type {
   ReceiptSource,
 } from '../../../core/ports/operator/receipts.ts'
 import type { Publication } from '../../../core/publication.ts'
-import { queuedOriginOf, withQueuedOrigin, type QueuedOrigin } from '../../../core/queued-origin.ts'
+import { queuedOriginOf, withQueuedOrigin } from '../../../core/queued-origin.ts'
 import { queueNameOf } from '../../../core/queues/queue-names.ts'
 import { queueOfPartition } from '../../../core/queues/queue-partitions.ts'
 import { propertiesOf } from '../../mqtt/wire/message-properties.ts'
-import { metadataOf } from '../../queues/partition/message-metadata.ts'
-import { publisherOf } from '../../queues/partition/message-origin.ts'
+import { originInQueue } from '../../queues/origin-in-queue.ts'
 
 interface ReporterPorts {
   readonly clock: Pick<Clock, 'wallNow'>
@@ -102,10 +101,4 @@ function receiptOf({ subscriber, subscriberType }: Subscriber, publication: Publ
   }
   const correlationData = propertiesOf(publication)?.correlationData
   return correlationData === undefined ? receipt : { ...receipt, correlationData }
-}
-
-function originInQueue(publication: Publication): QueuedOrigin {
-  const { enqueuedUs } = metadataOf(publication)
-  if (enqueuedUs === 0) return queuedOriginOf(publication)
-  return { publisher: publisherOf(publication), queuedAtMs: Math.floor(enqueuedUs / 1000) }
 }
