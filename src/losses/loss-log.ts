@@ -36,18 +36,20 @@ export class LossLog {
 
   write(): void {
     const { clock, logger } = this.#ports
-    const event = 'messages.discarded' as const
     for (const [record, count] of this.#unlogged) {
       const { reason, topics } = record
       const receiver = receiverOf(record)
-      const fields = { event, receiver: receiver.name, reason, count, topic: topics.at(-1) }
-      logger[this.#level](describeLoss({ ...record, count }, receiver), fields)
+      const fields = { receiver: receiver.name, reason, count, topic: topics.at(-1) }
+      logger[this.#level](describeLoss({ ...record, count }, receiver), {
+        event: 'messages.discarded',
+        ...fields,
+      })
     }
     const count = this.#otherCount
     if (count > 0)
       logger[this.#level](
         `discarded ${counted(count, 'message')} for other receivers; see: grapevine losses`,
-        { event, count },
+        { event: 'messages.discarded', count },
       )
     this.#unlogged.clear()
     this.#otherCount = 0

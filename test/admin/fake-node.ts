@@ -569,6 +569,7 @@ export function adminOptions(given: Partial<AdminServerOptions> & AdminTokens = 
     topics: { live: () => noTopics, retained: () => noTopics },
     messages: new FakeMessages(),
     history: { historyOf: () => [], refusals: () => [] },
+    lossRecords: { find: () => [], completeSinceMs: undefined },
     members: () => [],
     others: new FakeMembers().of('node-0'),
     reload: () => Promise.resolve({ disconnected: 0 }),
