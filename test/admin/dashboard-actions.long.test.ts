@@ -127,7 +127,7 @@ describe('actions in the dashboard', function () {
     assert.deepEqual((await queues())[0]?.filters, ['x/temp', 'living room/temp'])
   })
 
-  it('shows an error at its button, far down a page, and leaves it behind on Back @ci', async () => {
+  it('shows an error at its button, far down a page, and leaves it behind on Back', async () => {
     await Promise.all(Array.from({ length: 20 }, (_, i) => ui.api('PUT', `queues/filler-${i}`, {})))
     await ui.open('queues')
     await ui.row('filler-19').waitFor()

@@ -17,7 +17,7 @@ describe("the dashboard's address", function () {
     await check()
   }
 
-  it('holds the search, filters and page of the clients, which match any part of an id in any case @ci', async () => {
+  it('holds the search, filters and page of the clients, which match any part of an id in any case', async () => {
     await ui.mesh.connect(1, 'other')
     await Promise.all(Array.from({ length: 52 }, (_, i) => ui.mesh.connect(1, `site:Pump&${100 + i}`)))
     await ui.open('clients')

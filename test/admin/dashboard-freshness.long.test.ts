@@ -46,7 +46,7 @@ describe('the dashboard while the cluster changes', function () {
     assert.equal(await ui.button('Delete the queue').count(), 0)
   })
 
-  it('follows a retained message from its publication to its deletion @ci', async () => {
+  it('follows a retained message from its publication to its deletion', async () => {
     await ui.open('messages')
     await ui.shows('No retained message matches.')
     await ui.retain('lamp', 'bright')
