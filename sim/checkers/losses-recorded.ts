@@ -1,4 +1,10 @@
-import { payloadOf, type History, type PublishRecord, type SubscriptionRecord } from '../clients/history.ts'
+import {
+  payloadOf,
+  type DeliveryRecord,
+  type History,
+  type PublishRecord,
+  type SubscriptionRecord,
+} from '../clients/history.ts'
 import { type Checker, type LossOutcome, type Outcome, seconds, type Violation } from './checker.ts'
 
 const INVARIANT = 30
@@ -27,8 +33,9 @@ function checkClient(
   const violations: Violation[] = []
   const report = (atMs: number, detail: string): void =>
     void violations.push({ invariant: INVARIANT, atMs, detail })
-  const received = new Set(
-    history.deliveries.filter(each => each.clientId === clientId).map(({ payload }) => payload),
+  const received = Map.groupBy(
+    history.deliveries.filter(each => each.clientId === clientId),
+    ({ payload }) => payload,
   )
   const own = Map.groupBy(
     discards.filter(({ name }) => name === clientId),
@@ -39,8 +46,7 @@ function checkClient(
   let absentCount = 0
   for (const publish of history.publishes.filter(({ topic }) => topic === filter)) {
     const payload = payloadOf(publish.publisher, publish.sequence)
-    // To the brokers, each transmission at QoS 1 is a message of its own.
-    const absentCopies = (publish.qos === 1 ? publish.sends.length : 1) - (received.has(payload) ? 1 : 0)
+    const absentCopies = absentCopiesOf(publish, received.get(payload)?.[0], subscriptions)
     absentCount += absentCopies
     const claim = own.get(payload)?.find(({ wasSent }) => !wasSent)
     if (claim !== undefined && absentCopies === 0)
@@ -73,6 +79,27 @@ function checkClient(
       `the records of ${clientId} claim ${claimedCount} losses, but it lacks only ${absentCount} messages`,
     )
   return violations
+}
+
+/**
+ * Returns how often the message can have been lost. To the brokers, each transmission at QoS 1 is a message of its own. A message that is
+ * under way while the client replaces its session can also be routed to both sessions. A QoS 1 message is sent before it is stored,
+ * so a node that crashes in between gets it again (15.4).
+ */
+function absentCopiesOf(
+  { qos, sends, acknowledgedMs = Infinity }: PublishRecord,
+  delivery: DeliveryRecord | undefined,
+  subscriptions: readonly SubscriptionRecord[],
+): number {
+  const copies = qos === 1 ? sends.length : 1
+  if (delivery === undefined) return copies
+  const subscription = subscriptions.findLast(
+    ({ connection }) => connection.number <= delivery.connection.number,
+  )
+  const isLaterSession = subscription !== subscriptions[0] && subscription!.subackMs > sends[0]!.atMs
+  const { disconnectReadMs, lastWrittenMs = 0 } = delivery.connection
+  const mayBeRepeated = qos === 1 && disconnectReadMs === undefined && lastWrittenMs < acknowledgedMs
+  return isLaterSession || mayBeRepeated ? copies : copies - 1
 }
 
 /** True if the message was acknowledged while the subscription certainly existed. */

@@ -79,6 +79,20 @@ describe('Loss records', function () {
     assert.deepEqual(summary().sort(), ['charger 1 session-replaced', 'charger 2 session-replaced sent'])
   })
 
+  it('still know after a crash that messages may have been sent', async () => {
+    await start(1)
+    const charger = await world.subscribe('charger', 'node-0', 'cmd/#')
+    charger.setStalled(true)
+    charger.disableReconnect()
+    await publish(['cmd/sent', 'cmd/sent'])
+    world.node('node-0').crash('test')
+    await world.clock.advance(30_000)
+    await publish(['cmd/unsent'])
+    await world.connect('charger', 'node-1', { cleanStart: true })
+    await world.clock.advance(1000)
+    assert.deepEqual(summary().sort(), ['charger 1 session-replaced', 'charger 2 session-replaced sent'])
+  })
+
   for (const crashAfterMs of [0, 0.5, 1, 2, 4, 100])
     it(`count a long backlog once, with a crash ${crashAfterMs} ms after its session has ended`, async () => {
       await start(1, { nodes: 1 })
