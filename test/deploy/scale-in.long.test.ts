@@ -16,7 +16,8 @@ describe('Nodes with sessions.restartMarker and onStop: keep', function () {
     const common = { onStop: 'keep', failoverAfterMs: 10_000, restartMarker: marker() }
     cluster.sections = { sessions: { ...common, ...sessions } }
     await cluster.request('a', 'init')
-    await cluster.start(...VOTERS, ...others)
+    await cluster.start(...VOTERS)
+    await cluster.start(...others)
     const voter = await cluster.ready('a')
     for (const id of others) {
       await createSession(await cluster.ready(id), `meter-${id}`)
