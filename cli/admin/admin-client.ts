@@ -71,6 +71,7 @@ export class AdminClient {
   async call(operation: Operation, input = {}): Promise<unknown> {
     checkPathNames(operation, input)
     const { method, timeoutMs = TIMEOUT_MS } = operation
+    await HttpClient.load()
     const signal = AbortSignal.timeout(timeoutMs)
     let response: IncomingResponse
     let answer: unknown

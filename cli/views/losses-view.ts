@@ -21,7 +21,8 @@ export function renderLosses(view: LossesView): string {
 /** Describes a loss without its receiver. */
 export function lossLine(loss: LossView): string {
   const topics = loss.topics.map(topic => printableName(topic)).join(', ')
-  return `${dateTime(loss.lastAtMs)} UTC: ${describeLoss(loss)}${topics === '' ? '' : ` (${topics})`}`
+  const times = new Set([loss.firstAtMs, loss.lastAtMs].map(dateTime))
+  return `${[...times].join(' to ')} UTC: ${describeLoss(loss)}${topics === '' ? '' : ` (${topics})`}`
 }
 
 function remarksOn({ isTruncated, completeSinceMs, unresponsive, outdated }: LossesView): string[] {

@@ -55,6 +55,11 @@ export class HttpClient {
   #mayReuseConnection = false
   #isClosed = false
 
+  /** Loads the HTTP library now, for a caller that must not count that time against its request. */
+  static async load(): Promise<void> {
+    await import('undici')
+  }
+
   constructor(options: HttpClientOptions) {
     this.#options = options
   }

@@ -37,9 +37,9 @@ export class LossLog {
   write(): void {
     const { clock, logger } = this.#ports
     for (const [record, count] of this.#unlogged) {
-      const { reason, topics } = record
+      const { reason, topics, lastAtMs } = record
       const receiver = receiverOf(record)
-      const fields = { receiver: receiver.name, reason, count, topic: topics.at(-1) }
+      const fields = { receiver: receiver.name, reason, count, topic: topics.at(-1), lastAtMs }
       logger[this.#level](describeLoss({ ...record, count }, receiver), {
         event: 'messages.discarded',
         ...fields,

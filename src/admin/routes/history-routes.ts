@@ -14,7 +14,7 @@ import type { AdminApi, NodePorts } from '../admin-api.ts'
 import { askLosses } from './loss-routes.ts'
 import { withoutPayloadExcerpts } from './payload-excerpts.ts'
 
-export function addHistoryRoutes(api: AdminApi, { history }: NodePorts): void {
+export function addHistoryRoutes(api: AdminApi, { history, source }: NodePorts): void {
   api.serve(historyOps, {
     here({ clientId }, { caller }) {
       const { nodeId } = api
@@ -29,7 +29,7 @@ export function addHistoryRoutes(api: AdminApi, { history }: NodePorts): void {
     async show({ clientId }, { ask }) {
       const [{ views, unresponsive, outdated }, recorded] = await Promise.all([
         ask(historyOps.here, { clientId }),
-        askLosses(ask, { clientId }),
+        askLosses(ask, source, { clientId }),
       ])
       const events = mergeEvents([...views, { events: recorded.losses.map(lossEventOf) }])
       const missing = new Set([...unresponsive, ...outdated, ...recorded.unresponsive])

@@ -12,7 +12,7 @@ import type { InputOf } from '../../schemas/admin/operation.ts'
 import type { AdminApi, NodePorts } from '../admin-api.ts'
 import type { AskMembers } from '../ask-members.ts'
 
-export function addLossRoutes(api: AdminApi, { lossRecords }: NodePorts): void {
+export function addLossRoutes(api: AdminApi, { lossRecords, source }: NodePorts): void {
   api.serve(lossOps, {
     here({ clientId, queue }) {
       const storedId = clientId && shortened(clientId)
@@ -25,15 +25,20 @@ export function addLossRoutes(api: AdminApi, { lossRecords }: NodePorts): void {
       const view = { records, isTruncated: false, completeSinceMs: lossRecords.completeSinceMs ?? null }
       return { ...mergeRecords([view]), unresponsive: [], outdated: [] }
     },
-    list: (query, { ask }) => askLosses(ask, query),
+    list: (query, { ask }) => askLosses(ask, source, query),
   })
 }
 
 export async function askLosses(
   ask: AskMembers,
+  source: NodePorts['source'],
   query: InputOf<typeof lossOps.here>,
 ): Promise<Omit<LossesView, 'nodeId'>> {
+  // Records are on a node's disk, and reach another node only at the end of a failover.
+  const { offline = [], members } = source.clusterStatus()
+  const absent = [...offline, ...members.filter(({ promotedReplica }) => promotedReplica !== undefined)]
   const { views, unresponsive, outdated } = await ask(lossOps.here, query)
+  const missing = new Set([...unresponsive, ...absent.map(({ nodeId }) => nodeId)])
   const { records, ...completeness } = mergeRecords(views)
-  return { losses: sumRecords(records), ...completeness, unresponsive, outdated }
+  return { losses: sumRecords(records), ...completeness, unresponsive: [...missing], outdated }
 }
