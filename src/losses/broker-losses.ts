@@ -59,8 +59,8 @@ export class BrokerLosses implements Feature, DiscardObserver {
     this.#flushSoon()
   }
 
+  /** No record expires at once, because the clock of a starting machine is the least reliable. */
   start(): void {
-    this.ledger.removeExpired()
     this.#expiryTimer = this.#ports.clock.repeat(EXPIRY_INTERVAL_MS, () => this.ledger.removeExpired())
   }
 

@@ -76,6 +76,14 @@ describe('BrokerLosses', () => {
     assert.deepEqual([stored.size, losses.ledger.size], [0, 0])
   })
 
+  it('keeps its records through a start with a clock that is weeks ahead', () => {
+    const { losses, lose } = member('a')
+    lose('c', 'full')
+    clock.jumpWallClock(3 * limits.lossRetentionMs)
+    losses.start()
+    assert.equal(losses.ledger.size, 1)
+  })
+
   it('stays within its limit, and lets no routine loss displace one that warns', async () => {
     const { losses, lose, stored, records } = member('a')
     lose('important', 'full')
