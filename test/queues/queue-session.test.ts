@@ -37,6 +37,8 @@ function openQueue(name: string, options: Partial<QueueDeclaration> = {}) {
   const scheduler = new OutputScheduler(clock)
   journal.onCommitted(() => scheduler.onCommitted())
   const services = {
+    router: { local: harness.localRouter },
+    discards: harness.localRouter.discards,
     clock,
     timeline,
     journal,

@@ -88,7 +88,7 @@ export async function saveRule(change, base) {
       throw new Error('The rule has changed in the meantime. Review it and try again.', { cause: 409 })
     try {
       const body = { rules: changedList(view, change), revision: view.revision }
-      return await sendRules('PUT', 'api/v1/rules', body)
+      return await sendRules('api/v1/rules', { method: 'PUT', body })
     } catch (error) {
       if (attempt === SAVE_ATTEMPTS || statusOf(error) !== 409) throw error
     }

@@ -11,12 +11,11 @@ export function loadRules() {
  * Sends a request with a list of rules. An error names the faulty rule instead of its index, because the user sees only one rule.
  *
  * @template T
- * @param {'PUT' | 'POST'} method
  * @param {string} path
- * @param {{ rules: Record<string, unknown>[] | undefined }} body
+ * @param {{ method: 'PUT' | 'POST', body: { rules: Record<string, unknown>[] | undefined } }} request
  * @returns {Promise<T>}
  */
-export async function sendRules(method, path, body) {
+export async function sendRules(path, { method, body }) {
   try {
     return await ask(path, { method, body })
   } catch (error) {

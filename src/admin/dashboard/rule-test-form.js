@@ -26,7 +26,10 @@ export function ruleTestForm(draft) {
       rules: await draft?.(),
     }
     /** @type {DryRun} */
-    const { outcome, reasonCode, message, copies, steps } = await sendRules('POST', 'api/v1/rules/test', body)
+    const { outcome, reasonCode, message, copies, steps } = await sendRules('api/v1/rules/test', {
+      method: 'POST',
+      body,
+    })
     const messages = message === null ? copies : [message, ...copies]
     const code = reasonCode === 0 ? '' : ` with reason code 0x${reasonCode.toString(16)}`
     result.replaceChildren(element('p', {}, `The message would be ${outcome}${code}.`))
