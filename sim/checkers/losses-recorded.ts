@@ -96,7 +96,8 @@ function absentCopiesOf(
   const subscription = subscriptions.findLast(
     ({ connection }) => connection.number <= delivery.connection.number,
   )
-  const isLaterSession = subscription !== subscriptions[0] && subscription!.subackMs > sends[0]!.atMs
+  // A delivery can precede the first SUBACK, which a fault may also prevent.
+  const isLaterSession = subscription !== subscriptions[0] && (subscription?.subackMs ?? 0) > sends[0]!.atMs
   const { disconnectReadMs, lastWrittenMs = 0 } = delivery.connection
   const mayBeRepeated = qos === 1 && disconnectReadMs === undefined && lastWrittenMs < acknowledgedMs
   return isLaterSession || mayBeRepeated ? copies : copies - 1
