@@ -48,7 +48,7 @@ function checkClient(
     const payload = payloadOf(publish.publisher, publish.sequence)
     const absentCopies = absentCopiesOf(publish, received.get(payload)?.[0], subscriptions)
     absentCount += absentCopies
-    const claim = own.get(payload)?.find(({ wasSent }) => !wasSent)
+    const claim = own.get(payload)?.find(({ wasSent, isCommitted }) => !wasSent && isCommitted())
     if (claim !== undefined && absentCopies === 0)
       report(
         claim.atMs,

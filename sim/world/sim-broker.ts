@@ -175,7 +175,7 @@ export class SimBroker {
           : { promotedReplica, promotedReplicaMachine: workerIds[0] }),
       },
     )
-    this.broker.parts.localRouter.discards.observers.add(world.discards)
+    this.broker.parts.localRouter.discards.observers.add(world.discards.observerFor(journals.journal))
     for (const tails of [world.lateTails, world.interruptedTails, world.incompleteTails])
       tails.observe(this.broker.mqtt.sessions.tails)
     this.notePromotion = () => {
