@@ -20,7 +20,8 @@ const SMALL_PACKET_BYTES = 1000
 const SUBSCRIBERS: Readonly<Record<string, Partial<ClientProfile>>> = {
   late: {},
   expiring: { expirySeconds: EXPIRY_SECONDS },
-  restarting: { cleanStart: true },
+  // It leaves with QoS 1 messages that it has received, but not yet acknowledged.
+  restarting: { cleanStart: true, answer: () => ({ reasonCode: 0, delayMs: 600 }) },
   small: { maximumPacketSize: SMALL_PACKET_BYTES },
 }
 

@@ -5,6 +5,7 @@ import {
   type PublishRecord,
   type SubscriptionRecord,
 } from '../clients/history.ts'
+import type { NotedDiscard } from '../world/discard-log.ts'
 import { type Checker, type LossOutcome, type Outcome, seconds, type Violation } from './checker.ts'
 
 const INVARIANT = 30
@@ -47,7 +48,7 @@ function checkClient(
   for (const publish of history.publishes.filter(({ topic }) => topic === filter)) {
     const payload = payloadOf(publish.publisher, publish.sequence)
     const absentCopies = absentCopiesOf(publish, received.get(payload)?.[0], subscriptions)
-    absentCount += absentCopies
+    absentCount += Math.max(absentCopies, duplicatesLostOf(publish, own.get(payload) ?? [], outcome))
     const claim = own.get(payload)?.find(({ wasSent, isCommitted }) => !wasSent && isCommitted())
     if (claim !== undefined && absentCopies === 0)
       report(
@@ -101,6 +102,18 @@ function absentCopiesOf(
   const { disconnectReadMs, lastWrittenMs = 0 } = delivery.connection
   const mayBeRepeated = qos === 1 && disconnectReadMs === undefined && lastWrittenMs < acknowledgedMs
   return isLaterSession || mayBeRepeated ? copies : copies - 1
+}
+
+/** A fault that comes while a QoS 1 message is under way can also duplicate it inside the cluster (15.4). Returns the copies lost in that case. */
+function duplicatesLostOf(
+  { qos, sends, acknowledgedMs = Infinity }: PublishRecord,
+  discards: readonly NotedDiscard[],
+  { faultPeriods }: Outcome,
+): number {
+  const mayBeDuplicated =
+    qos === 1 &&
+    faultPeriods.some(({ fromMs, toMs }) => fromMs <= acknowledgedMs && toMs >= (sends[0]?.atMs ?? 0))
+  return mayBeDuplicated && discards.length > 1 ? discards.length : 0
 }
 
 /** True if the message was acknowledged while the subscription certainly existed. */

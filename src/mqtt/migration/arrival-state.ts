@@ -121,6 +121,10 @@ export class SessionArrival {
     this.#setPosition(deliveryId(message), NOT_QUEUED)
   }
 
+  remembers(id: MessageId | undefined): boolean {
+    return this.#positionOf(id) !== undefined
+  }
+
   /** Returns the position of a remembered message if it is on disk only. */
   storedPositionOf(id: MessageId | undefined, queue: DeliveryQueue): number | undefined {
     const position = this.#positionOf(id)

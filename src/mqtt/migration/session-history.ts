@@ -323,6 +323,12 @@ export class SessionHistory {
     if (message.qos === 2 && this.arrival !== undefined) this.#saveId(deliveryId(message))
   }
 
+  /** Likewise stores the id of an expired message, so that a later copy neither contradicts nor repeats its loss record. */
+  saveExpiredId(message: Omit<QueuedId, 'position'>): void {
+    const id = deliveryId(message)
+    if (this.arrival?.remembers(id) === true) this.#saveId(id)
+  }
+
   /** True if the message has already arrived by another path. */
   #isDuplicate(publication: Publication, { group, filter }: LocalMatch, isPossiblyMissed: boolean): boolean {
     const { id } = publication

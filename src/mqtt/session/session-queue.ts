@@ -303,6 +303,7 @@ export abstract class SessionQueue implements Backlog {
         if (!queue.drop(message.position, message.bytes)) continue
         this.discardAt(message.position, 'expired', message.publication)
         this.existingHistory?.arrival?.noteRemoved(message)
+        this.existingHistory?.saveExpiredId(message)
       }
     })
     const count = sizeBefore - queue.size

@@ -273,6 +273,7 @@ export abstract class SessionSending extends SessionQueue {
       } else if (!(message.duplicate && this.isClient) && this.isExpired(publication)) {
         // Drop it [MQTT-3.3.2-5], unless it is a retransmission to a client [MQTT-4.3.3-7]. A durable queue always sends a new PUBLISH.
         this.discardAt(queue.dropNext(), 'expired', publication, message.duplicate)
+        this.existingHistory?.saveExpiredId(message)
       } else if (
         !message.duplicate &&
         message.isCopy !== true &&

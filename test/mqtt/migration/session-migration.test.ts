@@ -493,6 +493,24 @@ describe('Migration and node failure: a session', function () {
       assert.deepEqual([presentOf(again), textsOf(again)], [true, ['lasting']])
     })
 
+    it('loses an expired QoS 2 message only once, although a tail repeats it after a restart', async () => {
+      acknowledging(await subscriber(a, 2)).vanish()
+      c.gate.hold('a') // keeps a's migration tail open
+      c.publish('t/1', 'owed', 2)
+      await moveOffline(b)
+      await cluster.advance(100)
+      b.publish('t/1', 'fading', 2, { expiresAtMs: cluster.clock.wallNow() + 500 })
+      c.publish('t/1', 'fading too', 2, { expiresAtMs: cluster.clock.wallNow() + 500 })
+      await cluster.advance(3000)
+      assert.equal(b.broker.stats.droppedExpired, 2)
+      await cluster.kill(b)
+      b = await cluster.restart(b)
+      c.gate.release('a')
+      const again = acknowledging(b.dial('x'))
+      await cluster.advance(5000)
+      assert.deepEqual([textsOf(again), b.broker.stats.droppedExpired, isGoneFrom(a)], [['owed'], 0, true])
+    })
+
     it('receives a message that its new owner had already delivered to others, even after that node restarts', async () => {
       const still = acknowledging(await subscriber(b, 2, 'still'))
       await subscriber(c, 1, 'reader', 'r/#')
