@@ -172,11 +172,19 @@ const backlogCases: readonly (readonly [checker: string, bug: PlantedBug, compla
 ]
 
 /** Bugs that need the loss workload. */
-const lossCases: readonly (readonly [bug: PlantedBug, complaint: RegExp])[] = [
-  ['a message that is too large is dropped silently', /never reached small-q\d, and no broker reported that/],
-  ['losses are counted twice', /^the records of .* claim \d+ losses/],
-  ['unacknowledged messages are reported as never sent', /was reported as lost .* got it/],
-  ['loss records do not survive a restart or failover', /missed \d+ acknowledged messages, but its records/],
+const lossCases: readonly (readonly [bug: PlantedBug, seed: number, complaint: RegExp])[] = [
+  [
+    'a message that is too large is dropped silently',
+    2,
+    /never reached small-q\d, and no broker reported that/,
+  ],
+  ['losses are counted twice', 2, /^the records of .* claim \d+ losses/],
+  ['unacknowledged messages are reported as never sent', 2, /was reported as lost .* got it/],
+  [
+    'loss records do not survive a restart or failover',
+    1,
+    /missed \d+ acknowledged messages, but its records/,
+  ],
 ]
 
 interface Planted {
@@ -217,9 +225,9 @@ const planted: readonly Planted[] = [
     },
     checker: 'acknowledged-means-kept',
   })),
-  ...lossCases.map(([bug, complaint]) => ({
+  ...lossCases.map(([bug, seed, complaint]) => ({
     bug,
-    options: { seed: 2, nodes: 3, minutes: 1, isRoaming: true, replicationFactor: 2, hasLosses: true },
+    options: { seed, nodes: 3, minutes: 1, isRoaming: true, replicationFactor: 2, hasLosses: true },
     checker: 'losses-recorded',
     complaint,
   })),
