@@ -48,6 +48,7 @@ describe('planted secrets', function () {
   async function view(prefix: string, { method, path, inputs }: Route) {
     const input = Object.fromEntries(inputs.filter(name => !name.endsWith('?')).map(name => [name, NAME]))
     if (inputs.includes('redact?')) input['redact'] = 'false'
+    if (path.endsWith('/traces')) input['clientId'] = NAME
     const url = prefix + path.replace('tenants/{name}', 'tenants/acme').replace(/\{\w+\}/g, NAME)
     return method === 'GET' || method === 'DELETE'
       ? call(VIEWER, method, `${url}?${String(new URLSearchParams(input))}`)

@@ -184,7 +184,7 @@ function explained(explanation) {
       element('span', {}, 'by ', untrusted(filter)),
     ]),
     ...nodes.list.map(({ nodeId: there, reasons, linkUp, throughOutbox }) => [
-      'clients of that node',
+      'a forward to the node',
       untrusted(there),
       element(
         'span',
