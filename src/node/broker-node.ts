@@ -279,9 +279,9 @@ export class BrokerNode implements NodeStatusSource {
     const findings = [
       ...brokerFindings(this.#ports, this.coordinator),
       ...sessionFindings(this.mqtt.sessions),
-      ...lossFindings(this.features.losses),
       ...this.#meshPeers.findings(),
       ...this.features.backlogs.warnings.findings(),
+      ...lossFindings(this.features.losses),
     ]
     return reportOf(this.clusterStatus(), this.readiness(), findings)
   }

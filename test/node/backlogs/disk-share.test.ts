@@ -100,6 +100,7 @@ describe('backlogs that share the disk', function () {
       )
       await publish(14)
       assert.match(findings('node-1').join(), /^backlog-full: the session of backend .* misses new messages/)
+      assert.match(findings('node-1')[1] ?? '', /^messages-lost: .* for the client backend/)
     })
 
     it('keeps its whole backlog when it migrates to a node with a smaller share', async () => {
