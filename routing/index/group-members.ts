@@ -201,7 +201,7 @@ export class GroupMembers implements SharedGroup {
     const count = isKeyed ? this.#keyedChoiceCount : responsive.length
     const first = isKeyed ? 0 : this.#responsiveFrom(start)
     let best: LocalSubscription | undefined
-    let levelMax: number = Math.min(among, eligibility.connected)
+    let levelMax = Math.min(among, eligibility.connected)
     for (let step = 0; step < count; step++) {
       const member = isKeyed
         ? this.#keyedChoice(start, step)
