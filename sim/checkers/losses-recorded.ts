@@ -94,14 +94,13 @@ function absentCopiesOf(
 ): number {
   const copies = qos === 1 ? sends.length : 1
   if (delivery === undefined) return copies
-  const subscription = subscriptions.findLast(
-    ({ connection }) => connection.number <= delivery.connection.number,
-  )
-  // A delivery can precede the first SUBACK, which a fault may also prevent.
-  const isLaterSession = subscription !== subscriptions[0] && (subscription?.subackMs ?? 0) > sends[0]!.atMs
+  const isUnderWayAt = ({ subackMs, connection }: SubscriptionRecord): boolean =>
+    subackMs > sends[0]!.atMs &&
+    (connection.number <= delivery.connection.number || subackMs <= sends.at(-1)!.atMs)
+  const reachesTwoSessions = subscriptions.slice(1).some(isUnderWayAt)
   const { disconnectReadMs, lastWrittenMs = 0 } = delivery.connection
   const mayBeRepeated = qos === 1 && disconnectReadMs === undefined && lastWrittenMs < acknowledgedMs
-  return isLaterSession || mayBeRepeated ? copies : copies - 1
+  return reachesTwoSessions || mayBeRepeated ? copies : copies - 1
 }
 
 /** A fault that comes while a QoS 1 message is under way can also duplicate it inside the cluster (15.4). Returns the copies lost in that case. */
