@@ -73,7 +73,7 @@ describe('the chart in Kubernetes, with managed etcd', function () {
     return { protocol: 'mqtts', host, port: 8883, ca, username: 'alice', password: PASSWORD }
   }
 
-  /** Waits until both new pods own sessions of offline subscribers. Each check of the load distributes them anew. */
+  /** Waits until both new pods own sessions of offline subscribers. Each check of the load distributes them again. */
   async function useNewPods(): Promise<void> {
     await healthy(5)
     await until(async () => {
