@@ -175,7 +175,10 @@ export class SessionTails implements ArrivingTails {
 
   #caughtUp(session: Session, mark: TailMark, unflushed: readonly NodeId[]): void {
     if (mark.isPassed === true && unflushed.length === 0 && mark.unflushedNodes === undefined) return
-    const awaitsSender = unflushed.some(nodeId => session.arrival?.senders.has(nodeId))
+    // A node that is offline for the previous owner can be a member here. Its pending forwards can then arrive at any time (`setMembers`).
+    const awaitsSender = unflushed.some(
+      nodeId => this.#peers.has(nodeId) || session.arrival?.senders.has(nodeId),
+    )
     this.#components.waits.change(session, other => {
       if (other !== mark) return other
       if (awaitsSender) return { ...mark, unflushedNodes: unflushed }

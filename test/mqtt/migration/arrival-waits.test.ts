@@ -98,6 +98,40 @@ describe('A migrated session with an older message on the way to its previous ow
   })
 })
 
+describe('A session that migrates while only its previous owner takes a sender for offline', function () {
+  this.timeout(30_000)
+
+  it('keeps the order of a publisher that moves from the sender with pending forwards', async () => {
+    const cluster = new MigrationCluster()
+    const nodes = await cluster.start(['previous', 'owner', 'sender'])
+    const [previous, owner, sender] = nodes as [MigrationNode, MigrationNode, MigrationNode]
+    const packet = { cmd: 'publish', topic: 't', qos: 1, dup: false, retain: false } as const
+    const first = previous.dial('x')
+    const before = sender.dial('p')
+    await cluster.advance(200)
+    first.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 't', qos: 1 }] })
+    await cluster.advance(100)
+    cluster.setLink(previous, sender, false)
+    previous.forwarder.setMembers(cluster.members().filter(({ nodeId }) => nodeId === 'owner'))
+    before.send({ ...packet, messageId: 1, payload: 'older' })
+    await cluster.advance(ACCEPT_TIMEOUT_MS + 500)
+    const client = cluster.acknowledging(owner.dial('x'))
+    await cluster.advance(500)
+
+    const { departures } = previous.broker.sessions
+    const tail = departures.tail.bind(departures)
+    departures.tail = () => ({ messages: [], hasMore: true, isHeld: true })
+    const after = owner.dial('p')
+    await cluster.advance(200)
+    after.send({ ...packet, messageId: 2, payload: 'newer' })
+    await cluster.advance(200)
+    departures.tail = tail
+    cluster.setLink(previous, sender, true)
+    await cluster.advance(3000)
+    assert.deepEqual([textsOf(client), owner.broker.stats.tailsLate], [['older', 'newer'], 0])
+  })
+})
+
 describe('A session that migrates from a promoted replica', function () {
   this.timeout(60_000)
 
