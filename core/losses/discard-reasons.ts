@@ -23,6 +23,7 @@ export const discardReasons = {
     isRequested: false,
   },
   deleted: { because: 'an operator deleted the session, the queue or the message', isRequested: true },
+  excluded: { because: 'the connector’s definition excluded the message', isRequested: true },
   purged: { because: 'an operator purged the queue', isRequested: true },
   'group-empty': { because: 'the shared subscription had no member left', isRequested: true },
   'node-forgotten': { because: 'that node was offline, and was forgotten', isRequested: false },

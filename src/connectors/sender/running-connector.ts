@@ -162,7 +162,7 @@ export class RunningConnector {
       dispatcher.session.isExpired(delivery.publication) ||
       this.loader.driver?.isObsolete?.(this.#messageOf(delivery)) === true
     if (!isExpired && dispatcher.holds(delivery) && this.#exports(delivery.publication)) return false
-    dispatcher.settle(this.#consumer, delivery, isExpired ? 'expired' : 'done')
+    dispatcher.settle(this.#consumer, delivery, isExpired ? 'expired' : 'excluded')
     return true
   }
 

@@ -51,7 +51,7 @@ const DECLINED_MS = 250
 const DECLINE_GRACE_MS = 1000
 
 /** The reasons for which a connector gives up a message. Its `expired` count includes them all. */
-export type SenderDiscard = 'expired' | 'denied' | 'deleted'
+export type SenderDiscard = 'expired' | 'denied' | 'deleted' | 'excluded'
 
 interface DispatcherPorts extends ReadersPorts {
   readonly nodeId: NodeId
@@ -414,7 +414,7 @@ export class QueueDispatcher implements SessionClient {
     this.#releaseKey(item)
     this.#items.delete(item.position)
     if (how === 'done') this.monitor.countDone(item.publication)
-    if (how === 'denied' || how === 'deleted') this.monitor.count('expired')
+    if (how === 'denied' || how === 'deleted' || how === 'excluded') this.monitor.count('expired')
     if (how === 'done' || how === 'transferred') return this.session.finish(item.position)
     this.session.services.journal.atomically(() => {
       this.session.discard(how, item.publication, wasSent)

@@ -96,6 +96,24 @@ describe('links between simulated clusters', () => {
     assert.deepEqual(subscriber.received, ['fleet/a=1', 'fleet/a=2'])
   })
 
+  it('record the waiting messages that a changed bridge no longer exports as discarded', async () => {
+    await start()
+    await regions.link({ interest: false })
+    const bridge = { name: 'up', type: 'mqtt', topics: [{ filter: 'fleet/+' }] }
+    await us.apply({ ...bridge, urls: ['mqtt://nowhere:1883'], includeRemote: true })
+    const publisher = await eu.client()
+    await regions.pass(2)
+    publisher.publish('fleet/a', 1)
+    await regions.pass(2)
+    await us.apply({ ...bridge, urls: (await regions.add('cloud')).urls })
+    await regions.pass(3)
+    const records = us.brokers.flatMap(({ features }) => features.losses.ledger.find(() => true, Infinity))
+    assert.deepEqual(
+      records.map(({ reason, count }) => [reason, count]),
+      [['excluded', 1]],
+    )
+  })
+
   describe('are refused', () => {
     const refusal = async (link: object, pattern: RegExp): Promise<void> => {
       await eu.apply({ name: 'us', type: 'link', urls: us.urls, filters: ['#'], username: 'eu', ...link })
