@@ -183,6 +183,14 @@ describe('the Helm chart @soak', function () {
       await assert.rejects(podWith(`drain.seconds=${text}`), /drain\.seconds must be a number or a duration/)
   })
 
+  it('renders the annotations of the Service as strings', async () => {
+    assert.match(await render('service.annotations.internal=true'), /"internal": "true"/)
+  })
+
+  it('refuses an admin token in config, which the secret would override', async () => {
+    await assert.rejects(render('config.admin.token=0123456789abcdef01234567'), /adminTokenSecret/)
+  })
+
   it('refuses misspelt values, and values of the wrong type', async () => {
     for (const value of [
       'replica=5',

@@ -18,6 +18,7 @@ image:
 
 # The configuration of every node, with the keys that `grapevine config print` shows. The Service exposes each MQTT port set here, except
 # those in `mqtt.listeners`, which may be internal. Expose those with a Service of your own.
+# The configuration is stored in a ConfigMap, so put passwords and tokens into `secrets` or `extraEnv` instead.
 config:
   coordination:
     store: etcd

@@ -16,6 +16,9 @@
 {{- if not (dig "enabled" true $config.admin) }}
 {{- fail "config.admin.enabled must be true: the probes and the preStop hook use the admin port" }}
 {{- end }}
+{{- if $config.admin.token }}
+{{- fail "config.admin.token has no effect, because the token comes from a secret: remove it, and name your own secret in adminTokenSecret" }}
+{{- end }}
 {{- if ne (empty (.Values.config.admin.tls).certFile) (empty .Values.adminCaFile) }}
 {{- fail "set both config.admin.tls and adminCaFile, or neither: the preStop hook verifies the admin certificate with that CA" }}
 {{- end }}

@@ -5,7 +5,7 @@ metadata:
   name: {{ .Release.Name }}
   labels: {{- include "grapevine.labels" . | nindent 4 }}
   {{- with .Values.service.annotations }}
-  annotations: {{- toYaml . | nindent 4 }}
+  annotations: {{- include "grapevine.strings" . | nindent 4 }}
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
