@@ -3,6 +3,7 @@ import {
   type DeliveryRecord,
   type History,
   type PublishRecord,
+  type SubscribeAttempt,
   type SubscriptionRecord,
 } from '../clients/history.ts'
 import type { NotedDiscard } from '../world/discard-log.ts'
@@ -43,11 +44,12 @@ function checkClient(
     ({ payload }) => payload,
   )
   const inTransit = new Set(discards.filter(({ kind }) => kind !== 'session').map(({ payload }) => payload))
+  const attempts = history.attempts.filter(each => each.clientId === clientId)
   let missedCount = 0
   let absentCount = 0
   for (const publish of history.publishes.filter(({ topic }) => topic === filter)) {
     const payload = payloadOf(publish.publisher, publish.sequence)
-    const absentCopies = absentCopiesOf(publish, received.get(payload)?.[0], subscriptions)
+    const absentCopies = absentCopiesOf(publish, received.get(payload)?.[0], subscriptions, attempts)
     absentCount += Math.max(absentCopies, duplicatesLostOf(publish, own.get(payload) ?? [], outcome))
     const claim = own.get(payload)?.find(({ wasSent, isCommitted }) => !wasSent && isCommitted())
     if (claim !== undefined && absentCopies === 0)
@@ -91,13 +93,18 @@ function absentCopiesOf(
   { qos, sends, acknowledgedMs = Infinity }: PublishRecord,
   delivery: DeliveryRecord | undefined,
   subscriptions: readonly SubscriptionRecord[],
+  attempts: readonly SubscribeAttempt[],
 ): number {
   const copies = qos === 1 ? sends.length : 1
   if (delivery === undefined) return copies
   const isUnderWayAt = ({ subackMs, connection }: SubscriptionRecord): boolean =>
     subackMs > sends[0]!.atMs &&
     (connection.number <= delivery.connection.number || subackMs <= sends.at(-1)!.atMs)
-  const reachesTwoSessions = subscriptions.slice(1).some(isUnderWayAt)
+  // A SUBSCRIBE routes messages until it is refused.
+  const precedesRetransmission = ({ atMs, refusedMs = 0 }: SubscribeAttempt): boolean =>
+    atMs > sends[0]!.atMs && sends.some(send => send.atMs >= atMs && send.atMs <= refusedMs)
+  const reachesTwoSessions =
+    subscriptions.slice(1).some(isUnderWayAt) || attempts.some(precedesRetransmission)
   const { disconnectReadMs, lastWrittenMs = 0 } = delivery.connection
   const mayBeRepeated = qos === 1 && disconnectReadMs === undefined && lastWrittenMs < acknowledgedMs
   return reachesTwoSessions || mayBeRepeated ? copies : copies - 1
