@@ -94,7 +94,7 @@ function eventText(
     case 'refused':
       return isForward
         ? `${peer} has refused it`
-        : 'returned to the sender: the shared subscription has no member left on this node'
+        : 'returned to the sender: no member of the shared subscription on this node can take it'
     case 'withdrawn':
       return `withdrawn to be routed again: ${peer} is offline or unreachable`
     case 'expired':

@@ -25,7 +25,10 @@ export const discardReasons = {
   deleted: { because: 'an operator deleted the session, the queue or the message', isRequested: true },
   excluded: { because: 'the connector’s definition excluded the message', isRequested: true },
   purged: { because: 'an operator purged the queue', isRequested: true },
-  'group-empty': { because: 'the shared subscription had no member left', isRequested: true },
+  'group-empty': {
+    because: 'the shared subscription had no member, or none that may read the topic',
+    isRequested: true,
+  },
   'node-forgotten': { because: 'that node was offline, and was forgotten', isRequested: false },
   damaged: { because: 'the disk was damaged, and no replica had the message', isRequested: false },
 } as const satisfies Record<string, ReasonFacts>

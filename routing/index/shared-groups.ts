@@ -9,12 +9,12 @@
  * Invariant: `choose` returns only a node that has a member as far as is known here, and never the excluded remote node.
  */
 import type { NodeId } from '../../core/ids.ts'
-import { limits } from '../../core/limits.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Random } from '../../core/ports/random.ts'
 import type { Acceptance, RemoteGroup, SharedGroup, SharedTarget } from '../../core/ports/routing.ts'
 import { FIRST_WILL_NUMBER, isWillId, type Publication } from '../../core/publication.ts'
 import { announcedMembers, eligibility, type Eligibility } from '../../core/shared-members.ts'
+import { GroupRefusals } from './group-refusals.ts'
 import { fallbackNode, type SharedStrategy, type SharedTickets } from './shared-tickets.ts'
 
 /**
@@ -65,13 +65,10 @@ export interface SharedGroupsComponents {
   readonly isLinked: (nodeId: NodeId) => boolean
 }
 
-/** Recent refusals, with the least strict `Eligibility` for which the node had no member. One lapses when `isOffline` changes. */
-type Refusals = Map<NodeId, Readonly<{ among: Eligibility; untilMs: number; isOffline: boolean }>>
-
 interface GroupState {
   /** Round-robin counter. */
   turn: number | undefined
-  refusals: Refusals | undefined
+  refusals: GroupRefusals | undefined
   /** Cached forwarding targets, indexed by `Eligibility`. */
   readonly targets: SharedTarget[]
 }
@@ -229,7 +226,7 @@ export class SharedGroups {
     among: Eligibility,
     isLast = false,
   ): NodeId | undefined {
-    this.#refused(group, tried, among)
+    this.#refused(group, publication, tried, among)
     return this.#chooseBest(group, publication, among === eligibility.any ? tried : undefined, isLast)
   }
 
@@ -337,14 +334,15 @@ export class SharedGroups {
     if (local !== undefined && local.peek(undefined, among, publication) !== undefined)
       total += this.#insert(this.self, announcedMembers(isConnected ? local.connected : local.size))
     if (remote === undefined) return total
-    const { isLive, isResponsive } = this.#components
+    const { isLive, isResponsive, clock } = this.#components
+    const { id } = publication
     const refusals = this.#states.get(remote)?.refusals
     for (const [nodeId, members] of remote.members) {
       const offline = remote.offline?.get(nodeId)
       if (nodeId === except || (among <= eligibility.connected && offline !== undefined)) continue
       if (isStalledOnly && offline === undefined) continue
       if (!(among >= eligibility.suitable ? isLive(nodeId) : isResponsive(nodeId))) continue
-      if (refusals !== undefined && this.#isSkipped(refusals, nodeId, among, offline !== undefined)) continue
+      if (refusals?.has({ nodeId, id, among, isOffline: offline !== undefined }, clock.now())) continue
       total += this.#insert(nodeId, isConnected ? connectedOf(members, offline) : (offline ?? members))
     }
     return total
@@ -387,26 +385,14 @@ export class SharedGroups {
     return weight
   }
 
-  #refused(group: MatchedGroup, nodeId: NodeId, among: Eligibility): void {
+  #refused(group: MatchedGroup, { id }: Publication, nodeId: NodeId, among: Eligibility): void {
     if (group.remote === undefined) return
-    const state = this.#stateOf(group)
-    state.refusals ??= new Map()
-    const { refusals } = state
-    const untilMs = this.#components.clock.now() + limits.sharedRefusalMs
-    const before = refusals.get(nodeId)?.among ?? eligibility.ready
     const isOffline = group.remote.offline?.has(nodeId) === true
     // A refusal after `askNext` must not renew an earlier refusal for lack of space.
     if (isOffline && among <= eligibility.connected) return
-    refusals.set(nodeId, { among: before > among ? before : among, untilMs, isOffline })
-  }
-
-  #isSkipped(refusals: Refusals, nodeId: NodeId, among: Eligibility, isOffline: boolean): boolean {
-    const refusal = refusals.get(nodeId)
-    if (refusal === undefined) return false
-    if (refusal.isOffline === isOffline && refusal.untilMs > this.#components.clock.now())
-      return among <= refusal.among
-    refusals.delete(nodeId)
-    return false
+    const state = this.#stateOf(group)
+    state.refusals ??= new GroupRefusals()
+    state.refusals.add({ nodeId, id, among, isOffline }, this.#components.clock.now())
   }
 
   /** Returns a member index below `total`, according to the strategy. */

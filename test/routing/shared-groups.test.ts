@@ -298,6 +298,52 @@ describe('a shared subscription across nodes', () => {
     assert.equal(got.get('b')?.length, 10)
   })
 
+  describe('whose members may not read every topic', () => {
+    /** Lets each node's member read only the topics that are listed for it. */
+    function allow(topics: Record<NodeId, readonly string[]>): void {
+      for (const node of nodes) {
+        const { subscriber } = member(node)
+        subscriber.mayRead = topic => topics[node.address.nodeId]?.includes(topic) === true
+        node.index.add({ ...member(node), subscriber, group: 'h', filter: 'u/+' })
+        node.sharedElsewhere = node.sharedElsewhere.map(group => ({ ...group, group: 'h', filter: 'u/+' }))
+      }
+    }
+
+    function publishTo(topic: string, number: number, qos: QoS = 1): void {
+      const acceptance = qos === 0 ? undefined : new CountedAcceptance()
+      a.router.publish({ ...publication(`${number}`, qos), topic }, acceptance)
+    }
+
+    for (const qos of [0, 1, 2] as const) {
+      it(`receives a QoS ${qos} message right after one that no member may read`, async () => {
+        allow({ b: ['u/open'], c: ['u/open'] })
+        publishTo('u/secret', 1)
+        await clock.advance(50)
+        publishTo('u/open', 2, qos)
+        await clock.advance(50)
+        assert.deepEqual(all(), [2])
+      })
+    }
+
+    it('receives each message on the only node that may read it', async () => {
+      allow({ b: ['u/0'], c: ['u/1'] })
+      for (const number of numbers(1, 40)) {
+        publishTo(`u/${(number >> 1) % 2}`, number)
+        await clock.advance(5)
+      }
+      await clock.advance(50)
+      assert.deepEqual(all(), numbers(1, 40))
+    })
+
+    it('stops offering a message that every node has refused', async () => {
+      allow({})
+      publishTo('u/secret', 1)
+      await clock.advance(50)
+      assert.equal(a.shared.stats.nobody, 1)
+      assert.ok(a.shared.stats.forwarded <= 2 * Object.keys(eligibility).length)
+    })
+  })
+
   it('does not wait for a node whose link is down while others have members', async () => {
     a.transport.disconnect('b')
     for (const qos of [0, 1, 2] as const) publish(a, 1, 30, qos)
