@@ -186,7 +186,7 @@ describe('explain, routes and trace on a mesh of two nodes', function () {
     await ask(1, `/api/v1/traces/${name}`, { method: 'DELETE' })
     assert.equal((await fetch(`${mesh.node(1).adminUrl}/api/v1/traces/${name}`)).status, 404)
     const exportedSpans = () => exported.filter(span => span.traceId === root.traceId)
-    await until(() => exportedSpans().length >= 3)
+    await until(() => ['forward', 'receive'].every(hop => exportedSpans().some(span => span.name === hop)))
     const ofTrace = exportedSpans()
     const receive = ofTrace.find(span => span.name === 'receive')
     assert.equal(receive?.nodeId, 'node-1')
