@@ -150,9 +150,13 @@ export class AdminClient {
     if (fault !== undefined && fault.code !== 'NOT_FOUND') {
       throw new GrapevineError('ADMIN_REFUSED', `${this.url} responded with ${fault.code}: ${fault.message}`)
     }
+    const problem =
+      fault === undefined
+        ? 'not as a Grapevine node; check --admin'
+        : 'does not support this request; if it runs an older release, point --admin at an upgraded node'
     throw new GrapevineError(
       'ADMIN_UNREACHABLE',
-      `${this.url} responded (HTTP ${statusCode}), but not as a Grapevine node${fault === undefined ? '' : ' that supports this request; is it an older version?'}; check --admin`,
+      `${this.url} responded (HTTP ${statusCode}), but ${problem}`,
     )
   }
 }

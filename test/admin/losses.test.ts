@@ -1,4 +1,7 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { createAdminServer } from '../../src/admin/admin-server.ts'
 import type { ClusterStatus } from '../../src/schemas/admin/node-status.ts'
 import { runCli } from '../cli/run-cli.ts'
@@ -26,4 +29,14 @@ describe('The list of losses', () => {
         await server.close()
       }
     })
+
+  it('refers to an upgraded node if the node at --admin does not know the request', async () => {
+    const notFound = JSON.stringify({ error: { code: 'NOT_FOUND', message: 'no such route' } })
+    await using server = createServer((_request, response) => response.writeHead(404).end(notFound))
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    const { port } = server.address() as AddressInfo
+    const { code, stderr } = await runCli(['losses', '--admin', `http://127.0.0.1:${port}`])
+    assert.equal(code, 1)
+    assert.match(stderr, /if it runs an older release, point --admin at an upgraded node/)
+  })
 })
