@@ -6,6 +6,12 @@ type NodeView = ExplanationView['nodes']['list'][number]
 type ReasonView = NodeView['reasons'][number]
 
 export function renderExplanation(view: ExplanationView, nowMs: number): string {
+  const text = routeText(view, nowMs)
+  if (view.unknownPublisher === undefined) return text
+  return `no session of the publisher ${printableName(view.unknownPublisher)} was found, so no ACL was checked\n\n${text}`
+}
+
+function routeText(view: ExplanationView, nowMs: number): string {
   const { nodeId, topic, qos, local, nodes, nodesLeftOut, groups, retained, waitsFor } = view
   const message = `a message published on ${nodeId} to ${printableName(topic)} with QoS ${qos}`
   if (view.stopped !== undefined) return stoppedLines(message, view.stopped, view).join('\n')
@@ -37,7 +43,9 @@ export function renderExplanation(view: ExplanationView, nowMs: number): string 
           : ', which picks the client'
     lines.push(
       `  ${printableName(`$share/${group.group}/${group.filter}`)}: ${members.join(', ')}`,
-      `    next: ${chosen}${client} (${group.because})`,
+      group.refusal === undefined
+        ? `    next: ${chosen}${client} (${group.because})`
+        : `    ${group.because}`,
     )
   }
   lines.push(...rest(groups.list.length, groups.total))
@@ -65,14 +73,13 @@ function stoppedLines(
   { reason, detail }: NonNullable<ExplanationView['stopped']>,
   view: ExplanationView,
 ): string[] {
-  // The ACL is checked before the hook.
-  const unless =
-    view.hook === true && reason !== 'denied' ? ', unless the onPublish hook changes its topic' : ''
+  const isBeforeHook = reason === 'too-large' || reason === 'denied'
+  const unless = view.hook === true && !isBeforeHook ? ', unless the onPublish hook changes its topic' : ''
   const subscriberCount = view.local.total + (view.remote?.total ?? 0)
   return [
     `${message} would not be published${unless}: ${printable(detail)}`,
     '',
-    ...(reason === 'denied' ? [] : ruleLines(view)),
+    ...(isBeforeHook ? [] : ruleLines(view)),
     `subscribers that would not get it: ${subscriberCount}`,
   ]
 }

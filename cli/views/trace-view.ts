@@ -134,6 +134,8 @@ function outcomeText(attributes: TraceSpanView['attributes']): string {
       return `sent to ${recipient} at QoS ${textOf(attributes['grapevine.qos'])}`
     case 'acknowledged':
       return `acknowledged by ${recipient}`
+    case 'unacknowledged':
+      return `sent to ${recipient}, not acknowledged: ${textOf(attributes['grapevine.detail'])}`
     case 'queued':
       return `queued for ${recipient}`
     default:

@@ -9,6 +9,8 @@ export interface Refusal {
   readonly isPolicy?: true
   /** The name of the rule that refused the message. */
   readonly rule?: string
+  /** Why that rule could not be evaluated. Unlike `detail`, it never quotes the payload; it is absent if there is no such text. */
+  readonly ruleError?: string | undefined
   /** True if the broker could not process the message. Unlike a denial, that may change; unlike a limit, it need not. */
   readonly isFailure?: true
 }

@@ -169,7 +169,13 @@ export class PublishTracer implements TraceControl, MessageTracer, DiscardObserv
     for (const [{ clientId }, reason] of skipped) this.delivery(clientId, publication, reason)
   }
 
-  delivery(recipient: ClientId, message: TracedMessage, outcome: DeliveryOutcome, qos?: QoS): void {
+  delivery(
+    recipient: ClientId,
+    message: TracedMessage,
+    outcome: DeliveryOutcome,
+    qos?: QoS,
+    wasSent = false,
+  ): void {
     const current = this.#currentFor(message)
     for (const selection of current?.selections ?? []) selection.follow(message, current!.span.context)
     // An acknowledgement alone would show a message that was sent before the trace.
@@ -180,15 +186,15 @@ export class PublishTracer implements TraceControl, MessageTracer, DiscardObserv
     for (const [parent, traces] of byParent) {
       if (parent === undefined) continue
       const context = { traceId: parent.traceId, spanId: this.#id(8) }
-      const attributes = deliveryAttributes(message, recipient, outcome, qos)
+      const attributes = deliveryAttributes(message, recipient, outcome, qos, wasSent)
       this.#open(traces, { name: 'deliver', context, parentSpanId: parent.spanId, attributes }).end()
     }
   }
 
-  discarded({ kind, name, publication, reason }: Discard): void {
+  discarded({ kind, name, publication, reason, wasSent }: Discard): void {
     // The subscribers are not known for a message that is discarded on its way to or from a node.
     const recipient = kind === 'session' || kind === 'group' ? name : `$node/${name}`
-    if (publication !== undefined) this.delivery(recipient, publication, reason)
+    if (publication !== undefined) this.delivery(recipient, publication, reason, undefined, wasSent)
   }
 
   /** Returns the publication that is being routed, unless its delivery has made a session send or drop this other message. */

@@ -27,11 +27,13 @@ export function publishAttributes(publication: Publication, sent: TracedMessage)
   }
 }
 
+/** `wasSent` is true for a discarded message that the recipient may have all the same. */
 export function deliveryAttributes(
   message: TracedMessage,
   recipient: string,
   result: DeliveryOutcome,
   qos: QoS | undefined,
+  wasSent: boolean,
 ): SpanAttributes {
   const { outcome, reason, detail } = fieldsOfOutcome(result)
   const partition = queueNameOf(recipient)
@@ -45,7 +47,7 @@ export function deliveryAttributes(
       : { 'grapevine.queue': queueOfPartition(partition) }),
     // A stored or forwarded message may lack its publisher.
     ...(publisher !== '' && { 'messaging.client.id': cut(publisher) }),
-    'grapevine.outcome': outcome,
+    'grapevine.outcome': wasSent ? 'unacknowledged' : outcome,
     ...(qos !== undefined && { 'grapevine.qos': qos }),
     ...(reason !== undefined && { 'grapevine.reason': reason, 'grapevine.detail': detail ?? '' }),
   }

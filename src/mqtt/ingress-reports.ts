@@ -60,7 +60,11 @@ export class IngressReports {
 }
 
 /** A rule's own text is left out, because it can quote the payload. */
-function stopOf({ reasonCode, detail, isPolicy, rule }: Refusal): PublishStop {
+function stopOf({ reasonCode, detail, isPolicy, isFailure, rule, ruleError }: Refusal): PublishStop {
+  if (rule !== undefined && isFailure === true) {
+    const cause = ruleError === undefined ? '; grapevine rules shows the error' : `: ${ruleError}`
+    return { reason: 'rule', detail: `the rule ${rule} could not be evaluated${cause}` }
+  }
   if (rule !== undefined) return { reason: 'rule', detail: `rejected by the rule ${rule}` }
   if (isPolicy === true) return { reason: 'hook', detail }
   return { reason: reasonCode === reason.notAuthorized ? 'denied' : 'refused', detail }

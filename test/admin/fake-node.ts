@@ -350,8 +350,16 @@ export class FakeRouting implements RoutingControl {
     return this.explain(query).local
   }
 
-  deniesPublisher(): boolean {
-    return false
+  refusingGroups(): [] {
+    return []
+  }
+
+  allowsPublisher(): boolean {
+    return true
+  }
+
+  sizeFault(): undefined {
+    return undefined
   }
 
   explain(query: ExplainQuery): Explanation {

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import type { IClientOptions, IClientPublishOptions, MqttClient } from 'mqtt'
 import type { QoS } from '../../core/qos.ts'
 import type { ExplanationView } from '../../src/schemas/admin/routing.ts'
+import { renderTrace } from '../../cli/views/trace-view.ts'
 import { runCli } from '../cli/run-cli.ts'
 import { eventually, until } from '../support/polling.ts'
 import { RealMesh, strictBarrier } from '../support/real-mesh.ts'
@@ -12,6 +13,7 @@ import { RunningTrace } from '../support/running-trace.ts'
 
 const [OPERATOR, VIEWER] = ['the-token-of-the-operator', 'the-token-of-the-viewer']
 const QUEUE_MESSAGES_MAX = 3
+const PACKET_BYTES_MAX = 10_000
 
 const ACL = `
 pattern readwrite #
@@ -28,6 +30,8 @@ const HOOKS = `export default {
 const RULES = [
   { name: 'noise', filters: ['t/noise'], drop: true },
   { name: 'numbers', filters: ['t/number'], where: 'int(json.value) > 0', drop: true },
+  { name: 'lookup', filters: ['t/lookup'], where: 'json[json.key] > 0', drop: true },
+  { name: 'refuse', filters: ['t/refused'], reject: 'payload-invalid' },
   { name: 'move', filters: ['t/old'], rewrite: 'moved/by-rule' },
 ]
 
@@ -108,6 +112,7 @@ describe('trace and explain, compared with what subscribers receive on three nod
         admin: { port: 0, token: OPERATOR, viewers: [`viewer=${VIEWER}`] },
         auth: { anonymous: true, aclFile },
         hooks: { file: hooksFile, timeoutMs: 60_000 },
+        mqtt: { host: '127.0.0.1', port: 0, packetBytesMax: PACKET_BYTES_MAX },
         queues: { sessionMessagesMax: QUEUE_MESSAGES_MAX },
         rules: RULES,
         sessions: { drainTimeoutMs: 0 },
@@ -163,6 +168,19 @@ describe('trace and explain, compared with what subscribers receive on three nod
     await trace.shows('slow sent')
     acknowledge()
     await trace.shows('slow sent', 'slow acknowledged')
+  })
+
+  it('shows a message as sent but unacknowledged if its session ends before the PUBACK', async () => {
+    const client = await subscribe(1, 'hasty', 1, { clean: true, properties: { sessionExpiryInterval: 0 } })
+    await new Promise<void>(resolve => {
+      client.handleMessage = () => resolve()
+      void publish('t/a')
+    })
+    client.stream.destroy()
+    assert.match(
+      renderTrace(await trace.shows('hasty sent', 'hasty unacknowledged session-closed')),
+      /sent to hasty, not acknowledged: the session ended with its connection/,
+    )
   })
 
   it('shows a message that the client rejects', async () => {
@@ -228,14 +246,20 @@ describe('trace and explain, compared with what subscribers receive on three nod
     assert.deepEqual(await receivedBy('reader'), [])
   })
 
-  it('names the rule that drops or rejects a message, without showing a viewer its payload', async () => {
+  it('names the rule that drops, rejects or fails on a message, without showing a viewer its payload', async () => {
     await subscribe(1, 'reader')
     assert.deepEqual(await explained('t/noise'), ['reader not-delivered rule'])
     await publish('t/noise')
     await assert.rejects(publish('t/number', 1, '{"value":"Confidential"}'))
+    await assert.rejects(publish('t/number', 1, 'Confidential'))
+    await assert.rejects(publish('t/lookup', 1, '{"key":"Confidential"}'))
+    await assert.rejects(publish('t/refused'))
     const spans = await trace.shows(
       'stopped rule: dropped by the rule noise',
-      'stopped rule: rejected by the rule numbers',
+      'stopped rule: the rule numbers could not be evaluated; grapevine rules shows the error',
+      'stopped rule: the rule numbers could not be evaluated: the payload is not JSON',
+      'stopped rule: the rule lookup could not be evaluated: no such key',
+      'stopped rule: rejected by the rule refuse',
     )
     assert.doesNotMatch(JSON.stringify(spans), /Confidential/)
     assert.deepEqual(await receivedBy('reader'), [])
@@ -274,6 +298,52 @@ describe('trace and explain, compared with what subscribers receive on three nod
     await publish('t/a', 1, 'x'.repeat(500))
     await trace.shows('small not-delivered too-large', 'small not-delivered too-large')
     assert.deepEqual(await receivedBy('small'), [])
+  })
+
+  it('explains that a packet above mqtt.packetBytesMax is not published', async () => {
+    await subscribe(1, 'reader')
+    const headerBytes = 11
+    const fitting = PACKET_BYTES_MAX - headerBytes
+    assert.deepEqual(await explained('t/a', '--bytes', `${fitting}`), ['reader sent'])
+    assert.deepEqual(await explained('t/a', '--bytes', `${fitting + 1}`), ['reader not-delivered too-large'])
+    assert.match(
+      (await cli('explain', 't/hook/move', '--bytes', '2000000')).stdout,
+      /would not be published: a packet of \d+ bytes exceeds mqtt.packetBytesMax \(10000\), so the publisher is disconnected/,
+    )
+    await publish('t/a', 1, 'x'.repeat(fitting))
+    assert.deepEqual(await receivedBy('reader'), ['t/a xxxxxxxx'])
+  })
+
+  it('explains that no ACL was checked for a publisher without a session', async () => {
+    await subscribe(1, 'reader')
+    const textFor = async (...args: string[]) => (await cli('explain', ...args)).stdout
+    const notice = /no session of the publisher nobody was found, so no ACL was checked/
+    assert.match(await textFor('t/a', '--publisher', 'nobody'), notice)
+    assert.match(await textFor('t/noise', '--publisher', 'nobody'), notice)
+    for (const clientId of ['', 'publisher', 'reader'])
+      assert.doesNotMatch(await textFor('t/a', ...(clientId ? ['--publisher', clientId] : [])), /no ACL/)
+  })
+
+  for (const index of [0, 1])
+    it(`explains why the only member of a shared subscription, on node-${index}, would not get a message`, async () => {
+      const member = await connect(index, 'member', { properties: { maximumPacketSize: 200 } })
+      await member.subscribeAsync('$share/g/t/#', { qos: 1 })
+      const textFor = async (...args: string[]) => (await cli('explain', ...args)).stdout
+      await until(async () => (await textFor('t/a')).includes(`next: node-${index}, client member`))
+      assert.match(await textFor('t/not-for/member'), /^ {4}not delivered: no member may read the topic$/m)
+      assert.match(
+        await textFor('t/a', '--bytes', '500'),
+        /^ {4}not delivered: it exceeds the Maximum Packet Size of every member that may read it$/m,
+      )
+    })
+
+  it('does not explain a shared message as undelivered while a member on another node can take it', async () => {
+    for (const index of [1, 2])
+      await (await connect(index, `member${index}`)).subscribeAsync('$share/g/t/#', { qos: 1 })
+    await eventually(async () => {
+      const { stdout } = await cli('explain', 't/not-for/member1')
+      assert.match(stdout, /next: .*; on node-1, no member may read the topic\)$/m)
+    })
   })
 
   it('shows a message that expires in the queue', async () => {
@@ -374,6 +444,10 @@ describe('trace and explain, compared with what subscribers receive on three nod
     assert.match(
       (await printed).stdout,
       /^t\/a {2}QoS 0 {2}from publisher[^]*node-1 +not delivered to away: the client was offline/,
+    )
+    assert.match(
+      (await printed).stderr,
+      /the trace reached --count 1, so later messages and outcomes are not shown/,
     )
     assert.match(
       (await cli('explain', 't/a', '--qos', '0')).stdout,

@@ -35,7 +35,7 @@ export const traceCommand = defineCommand({
         default: '10',
         describe: 'duration of the trace, in seconds or with a unit such as 2m',
       })
-      .option('count', { ...TEXT, default: '10', describe: 'maximum number of messages' }),
+      .option('count', { ...TEXT, default: '10', describe: 'end the trace after this many messages' }),
   handler: async argv => {
     const client = adminClient(argv)
     const { filter, client: clientId } = argv
@@ -101,6 +101,8 @@ async function follow(client: AdminClient, request: TraceRequest, json: boolean)
   if (unresponsive.length > 0) say(`the trace did not reach ${unresponsive.join(', ')}`)
   if (outdated.length > 0) say(`the trace is incomplete for the older release on ${outdated.join(', ')}`)
   if (gathered.size === 0) say('no matching message was published during the trace')
+  if (gathered.size >= request.count)
+    say(`the trace reached --count ${request.count}, so later messages and outcomes are not shown`)
   if (dropped > 0) say(`${counted(dropped, 'span was', 'spans were')} dropped because there were too many`)
   const traces = [...gathered].map(([traceId, { spans }]) => ({ traceId, spans }))
   if (json)

@@ -167,14 +167,14 @@ function explained(explanation) {
   const rows = [
     ...local.clients.map(client => clientRow(nodeId, client)),
     ...remote.clients.map(client => clientRow(client.nodeId, client)),
-    ...groups.list.map(({ group, filter, chosenNode, chosenClient, because }) => [
+    ...groups.list.map(({ group, filter, chosenNode, chosenClient, refusal, because }) => [
       element(
         'span',
         {},
         chosenClient === null ? 'a member of the group ' : untrusted(chosenClient),
         chosenClient === null ? untrusted(group) : '',
       ),
-      chosenNode === null ? 'chosen at publish time' : untrusted(chosenNode),
+      chosenNode !== null ? untrusted(chosenNode) : refusal === undefined ? 'chosen at publish time' : '',
       element('span', {}, 'shared subscription to ', untrusted(filter), `: ${because}`),
     ]),
     ...queues.map(({ name, filter }) => [`queue ${name}`, '', element('span', {}, 'by ', untrusted(filter))]),

@@ -19,7 +19,12 @@ const SETBACKS = {
 }
 
 /** @type {Record<string, string>} */
-const OUTCOMES = { sent: 'sent to ', acknowledged: 'acknowledged by ', queued: 'queued for ' }
+const OUTCOMES = {
+  sent: 'sent to ',
+  acknowledged: 'acknowledged by ',
+  unacknowledged: 'sent to, but not acknowledged by ',
+  queued: 'queued for ',
+}
 
 /** Returns one list per message, the latest first. @param {readonly TraceSpanView[]} spans */
 export function traceLists(spans) {

@@ -57,6 +57,7 @@ export function assembleOperator(
       retained,
       transport,
       topicLevelsMax: options.mqtt.topicLevelsMax,
+      packetBytesMax: options.mqtt.packetBytesMax,
       acceptTimeoutMs: options.forwarding.acceptTimeoutMs,
       peers: forwarder.peers,
       dropsOldest: options.mqtt.queueDrop === 'oldest',

@@ -1,7 +1,9 @@
 /** Predicts what a subscriber's session would do with a message now. It follows the order of the checks in `SessionDelivery`. */
-import type { LocalDelivery } from '../../../core/ports/routing.ts'
+import type { LocalDelivery, SharedGroup } from '../../../core/ports/routing.ts'
 import { packetBytesOf, type Publication } from '../../../core/publication.ts'
-import type { LocalRecipient } from '../../schemas/admin/routing-control.ts'
+import type { QoS } from '../../../core/qos.ts'
+import { eligibility } from '../../../core/shared-members.ts'
+import type { LocalRecipient, RefusingGroup } from '../../schemas/admin/routing-control.ts'
 
 type Prediction = Pick<LocalRecipient, 'outcome' | 'reason' | 'detail'>
 
@@ -22,9 +24,7 @@ export function predictDelivery(
   if (denied) return undelivered('denied', 'denied by the ACL')
   if (skipped) return undelivered('no-local', 'its own message (No Local)')
   const { isConnected } = subscriber
-  // A QoS 0 packet has no packet identifier.
-  const packetBytes = packetBytesOf(message) - (qos === 0 ? 2 : 0)
-  if (isConnected && packetBytes > (subscriber.sizeLimit?.([]) ?? Infinity))
+  if (isTooLargeFor(subscriber, message, qos))
     return undelivered('too-large', 'it exceeds the client’s Maximum Packet Size')
   if (qos === 0) {
     if (!isConnected) return undelivered('offline', 'the client is offline, and QoS 0 is not queued')
@@ -40,4 +40,26 @@ export function predictDelivery(
   return subscriber.canTakeShared
     ? { outcome: 'sent' }
     : queued('the client has yet to take earlier messages')
+}
+
+/** Returns why none of the group's members on this node can take the message, or undefined if one can. */
+export function predictRefusal(
+  group: SharedGroup,
+  message: Publication,
+): RefusingGroup['refusal'] | undefined {
+  // The group offers a member for which the message is too large only if it has no other.
+  const member = group.peek(undefined, eligibility.any, message)
+  if (member === undefined) return 'denied'
+  const qos = Math.min(member.qos, message.qos) as QoS
+  return isTooLargeFor(member.subscriber, message, qos) ? 'too-large' : undefined
+}
+
+/** A QoS 0 packet has no packet identifier. */
+export function packetBytesAt(qos: QoS, message: Publication): number {
+  return packetBytesOf(message) - (qos === 0 ? 2 : 0)
+}
+
+/** An offline client may return with another limit. */
+function isTooLargeFor(subscriber: LocalDelivery, message: Publication, qos: QoS): boolean {
+  return subscriber.isConnected && packetBytesAt(qos, message) > (subscriber.sizeLimit?.([]) ?? Infinity)
 }

@@ -28,6 +28,7 @@ import type {
   LocalRecipient,
   NodeRoutes,
   RecipientNode,
+  RefusingGroup,
   RouteReason,
   RoutesQuery,
   RouteTable,
@@ -36,17 +37,17 @@ import type {
 import type { Publication } from '../../../core/publication.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import { payloadBytesOf } from '../../../core/retained/retained-entry.ts'
-import { eligibility } from '../../../core/shared-members.ts'
 import type { Timeline } from '../../../core/timeline.ts'
 import { hasWildcard, isSharedFilter, topicFilterFault, topicNameFault } from '../../../core/topic.ts'
 import type { ForwardQueueStatus } from '../../../routing/forward/forwarder-stats.ts'
 import { nodeList } from '../../health/warning-kinds.ts'
 import { brokerMessage } from '../../mqtt/own-publications.ts'
-import { predictDelivery } from './predict-delivery.ts'
+import { packetBytesAt, predictDelivery, predictRefusal } from './predict-delivery.ts'
 
 interface InspectedNode {
   readonly nodeId: NodeId
   readonly topicLevelsMax: number
+  readonly packetBytesMax: number
   readonly acceptTimeoutMs: number
   readonly localIndex: TrieLocalIndex
   readonly remoteIndex: HashedRemoteIndex
@@ -141,11 +142,29 @@ export class RoutingInspector implements RoutingControl {
     return holders
   }
 
-  deniesPublisher({ topic, qos, publisher }: ExplainQuery): boolean {
-    return this.#node.rightsOf(publisher)?.mayWrite(topic, qos, false) === false
+  allowsPublisher({ topic, qos, publisher }: ExplainQuery): boolean | undefined {
+    return this.#node.rightsOf(publisher)?.mayWrite(topic, qos, false)
   }
 
-  recipients({ topic, qos, publisher, bytes = 0 }: ExplainQuery): Explanation['local'] {
+  sizeFault(query: ExplainQuery): string | undefined {
+    const { packetBytesMax } = this.#node
+    const packetBytes = packetBytesAt(query.qos, messageOf(query))
+    if (packetBytes <= packetBytesMax) return undefined
+    return `a packet of ${packetBytes} bytes exceeds mqtt.packetBytesMax (${packetBytesMax}), so the publisher is disconnected`
+  }
+
+  refusingGroups(query: ExplainQuery): RefusingGroup[] {
+    const { nodeId, localIndex } = this.#node
+    const message = messageOf(query)
+    const refusing = [...localIndex.groupsFor(query.topic)].flatMap(local => {
+      const refusal = predictRefusal(local, message)
+      return refusal === undefined ? [] : { nodeId, group: local.group, filter: local.filter, refusal }
+    })
+    return bounded(refusing).list
+  }
+
+  recipients(query: ExplainQuery): Explanation['local'] {
+    const { topic, qos, publisher } = query
     const found = new Map<LocalMatch['subscriber'], LocalRecipient>()
     const others = new Set<LocalMatch['subscriber']>()
     const subscriptions = this.#node.localIndex.subscriptionsFor(topic)
@@ -168,7 +187,7 @@ export class RoutingInspector implements RoutingControl {
         denied: before?.denied ?? subscriber.mayRead?.(topic) === false,
       })
     }
-    const message = { ...brokerMessage(topic, '', qos, false), payload: new Uint8Array(bytes) }
+    const message = messageOf(query)
     const clients = Array.from(found, ([subscriber, client]) => ({
       ...client,
       ...predictDelivery(subscriber, client, message, this.#node.dropsOldest),
@@ -234,18 +253,16 @@ export class RoutingInspector implements RoutingControl {
     }
   }
 
-  #groupChoices(
-    { topic, qos, publisher, bytes = 0 }: ExplainQuery,
-    { patterns, isComplete }: RemoteMatch,
-  ): GroupChoice[] {
+  #groupChoices(query: ExplainQuery, { patterns, isComplete }: RemoteMatch): GroupChoice[] {
     const { localIndex, sharedGroups } = this.#node
     const groups = new Map<string, { local?: SharedGroup; remote?: RemoteGroup }>()
-    for (const local of localIndex.groupsFor(topic)) groups.set(`${local.group}/${local.filter}`, { local })
+    for (const local of localIndex.groupsFor(query.topic))
+      groups.set(`${local.group}/${local.filter}`, { local })
     for (const remote of patterns.flatMap(pattern => [...pattern.groups.values()])) {
       const key = `${remote.group}/${remote.filter}`
       groups.set(key, { ...groups.get(key), remote })
     }
-    const publication = { ...brokerMessage(topic, '', qos, false), payload: new Uint8Array(bytes), publisher }
+    const publication = messageOf(query)
     return [...groups.values()].map(({ local, remote }) => {
       const prediction = sharedGroups.predict({ local, remote }, publication)
       const members = prediction.members.map(({ isConnected, isLive, ...node }) => ({
@@ -255,17 +272,15 @@ export class RoutingInspector implements RoutingControl {
       }))
       const chosenNode = isComplete ? (prediction.node ?? null) : null
       const ticket = sharedGroups.tickets.predict(publication)
+      const isRefusedHere = local !== undefined && predictRefusal(local, publication) !== undefined
       const next =
-        prediction.strategy === 'random'
+        prediction.strategy === 'random' || isRefusedHere
           ? undefined
           : local?.peek(ticket, undefined, publication, ticket !== undefined)
       const clientHere = next?.subscriber.clientId ?? null
       const chosenClient = chosenNode === this.#node.nodeId ? clientHere : null
       const { group: name, filter } = (local ?? remote) as SharedGroup | RemoteGroup
-      const isRefused =
-        remote === undefined && local?.peek(undefined, eligibility.any, publication) === undefined
-      const chosen = isRefused ? NO_MEMBER : reasonOf(prediction, local !== undefined, publication)
-      const because = isComplete ? chosen : CUT
+      const because = isComplete ? reasonOf(prediction, local !== undefined, publication) : CUT
       return { group: name, filter, members, chosenNode, chosenClient, clientHere, because }
     })
   }
@@ -345,7 +360,6 @@ export class RoutingInspector implements RoutingControl {
   }
 }
 
-const NO_MEMBER = 'not delivered: no member may read the message or accepts its size'
 const CUT =
   'too many wildcards to search for groups: every node with a wildcard delivers it to one of its own members'
 
@@ -379,6 +393,10 @@ function reasonOf(
         ? 'round robin, weighted by number of members; the first message picks a random start'
         : 'round robin, weighted by number of members'
   }
+}
+
+function messageOf({ topic, qos, publisher, bytes = 0 }: ExplainQuery): Publication {
+  return { ...brokerMessage(topic, '', qos, false), payload: new Uint8Array(bytes), publisher }
 }
 
 function bounded<T>(all: readonly T[]): { list: T[]; total: number } {

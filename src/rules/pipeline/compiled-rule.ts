@@ -1,3 +1,4 @@
+import type { EvaluationError } from '@marcbachmann/cel-js'
 import { errorMessage } from '../../../core/errors.ts'
 import { limits } from '../../../core/limits.ts'
 import { printable } from '../../../core/logging/printable.ts'
@@ -7,7 +8,7 @@ import type { PipelineContext, RuleCounters, RuleDefinition, RuleStep } from '..
 import { Compiler, type Evaluate } from './expression.ts'
 import { compileAction, ruleRefusal, type Action, type RuleScope } from './rule-actions.ts'
 import { actionOf, RULE_VARIABLES, ruleSchema } from './rule-schema.ts'
-import { isDeletion } from './scope.ts'
+import { isDeletion, UnreadablePayloadError } from './scope.ts'
 
 const DETAIL_LENGTH_MAX = 400
 
@@ -90,7 +91,12 @@ export class CompiledRule {
     } catch (error) {
       result = 'error'
       detail = errorMessage(error)
-      if (!this.#skipsErrors) end = { ...ruleRefusal(this.name, 'error', detail), isFailure: true }
+      if (!this.#skipsErrors)
+        end = {
+          ...ruleRefusal(this.name, 'error', detail),
+          isFailure: true,
+          ruleError: payloadFreeCause(error),
+        }
     }
     if (steps === undefined) this.#count(scope, result, detail)
     else steps.push({ rule: this.name, action: this.action, result, detail })
@@ -112,4 +118,13 @@ export class CompiledRule {
     if (result === 'error') this.#errorLog.note(text)
     else this.#rejectionLog.note(text)
   }
+}
+
+/** Describes an evaluation error for viewers, who may see no payload. Returns undefined if no text is known to be free of it. */
+function payloadFreeCause(error: unknown): string | undefined {
+  if (error instanceof UnreadablePayloadError) return error.message
+  if (!(error instanceof Error)) return undefined
+  // The CEL library is loaded on demand, so its error is recognized by name.
+  if (error.name === 'EvaluationError') return (error as EvaluationError).code.replaceAll('_', ' ')
+  return payloadFreeCause(error.cause)
 }

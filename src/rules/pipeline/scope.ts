@@ -12,6 +12,9 @@ const JSON_DEPTH_MAX = 64
 /** JSON may escape any letter of a name. */
 const MAY_NAME_CONSTRUCTOR = /constructor"|\\u00[67]/
 
+/** Its message never quotes the payload. */
+export class UnreadablePayloadError extends Error {}
+
 /** CEL types, by variable name. */
 export type Variables = Readonly<Record<string, string>>
 
@@ -47,14 +50,17 @@ export class PayloadScope {
 
   get payload(): Buffer {
     if (this.#payload.length > READABLE_BYTES_MAX)
-      throw new Error(`a payload above ${READABLE_BYTES_MAX} bytes cannot be read as bytes, text or JSON`)
+      throw new UnreadablePayloadError(
+        `a payload above ${READABLE_BYTES_MAX} bytes cannot be read as bytes, text or JSON`,
+      )
     return asBuffer(this.#payload)
   }
 
   get text(): string {
     if (this.#text !== undefined) return this.#text
     const text = this.payload.toString()
-    if (text.includes('\ufffd') && !isUtf8(this.#payload)) throw new Error('the payload is not UTF-8')
+    if (text.includes('\ufffd') && !isUtf8(this.#payload))
+      throw new UnreadablePayloadError('the payload is not UTF-8')
     return (this.#text = text)
   }
 
@@ -151,9 +157,9 @@ export function userPropertiesOf(properties: Uint8Array | undefined): [name: str
 function parseJson(text: string): unknown {
   const value = tryParseJson(text)
   // The parser's own message quotes the payload, which must stay out of logs.
-  if (value === undefined) throw new Error('the payload is not JSON')
+  if (value === undefined) throw new UnreadablePayloadError('the payload is not JSON')
   if (text.length > 2 * JSON_DEPTH_MAX && isDeeperThan(value, JSON_DEPTH_MAX))
-    throw new Error(`the payload is nested more than ${JSON_DEPTH_MAX} levels deep`)
+    throw new UnreadablePayloadError(`the payload is nested more than ${JSON_DEPTH_MAX} levels deep`)
   return value
 }
 

@@ -1,12 +1,13 @@
 import type { QoS } from '../../../core/qos.ts'
 import type { ParsedInputOf } from './operation.ts'
-import type { ExplanationView, HoldersView, RoutesView, routingOps } from './routing.ts'
+import type { ExplanationView, HoldersView, NodeRecipientsView, RoutesView, routingOps } from './routing.ts'
 
 export type Explanation = Omit<ExplanationView, 'nodeId'>
 export type LocalRecipient = Explanation['local']['clients'][number]
 export type RecipientNode = Explanation['nodes']['list'][number]
 export type RouteReason = RecipientNode['reasons'][number]
 export type GroupChoice = Explanation['groups']['list'][number]
+export type RefusingGroup = NodeRecipientsView['refusingGroups'][number]
 export type RouteTable = Omit<RoutesView, 'nodeId'>
 export type NodeRoutes = RouteTable['nodes'][number]
 export type FilterHolder = HoldersView['holders'][number]
@@ -33,8 +34,12 @@ export interface RoutingControl {
   explain(query: ExplainQuery): Explanation
   /** Returns this member's part of `explain`. */
   recipients(query: ExplainQuery): Explanation['local']
-  /** True if the publisher has its session on this member, and the ACL denies it the topic. */
-  deniesPublisher(query: ExplainQuery): boolean
+  /** Returns the shared subscriptions in which none of this member's clients can take the message. */
+  refusingGroups(query: ExplainQuery): RefusingGroup[]
+  /** Returns whether the ACL allows the publisher the topic, or undefined unless its session is on this member. */
+  allowsPublisher(query: ExplainQuery): boolean | undefined
+  /** Returns why the message is too large to be published on this member, or undefined. */
+  sizeFault(query: ExplainQuery): string | undefined
   routes(query: RoutesQuery): RouteTable
   /** Returns the nodes subscribed to exactly this filter, which must be valid. */
   holders(filter: string): readonly FilterHolder[]

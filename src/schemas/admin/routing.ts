@@ -49,6 +49,8 @@ const recipientNodeSchema = z.object({
   reasonsLeftOut: z.number(),
 })
 
+const groupRefusalSchema = z.enum(['denied', 'too-large'])
+
 const groupSchema = z.object({
   group: z.string(),
   filter: z.string(),
@@ -72,6 +74,7 @@ const groupSchema = z.object({
     .describe(
       'The local group member that would receive it if this node were chosen; null if there is none or the choice is random.',
     ),
+  refusal: groupRefusalSchema.optional().describe('Present if no member on any node can take the message.'),
   because: z.string().describe('Human-readable reason.'),
 })
 
@@ -99,9 +102,15 @@ const remoteClientsSchema = z.object({
 
 const nodeRecipientsSchema = remoteClientsSchema
   .extend({
+    publisherFound: z.boolean().describe('True if the publisher has its session here.'),
     publisherDenied: z
       .boolean()
       .describe('True if the publisher has its session here, and the ACL denies it the topic.'),
+    refusingGroups: z
+      .array(
+        z.object({ nodeId: z.string(), group: z.string(), filter: z.string(), refusal: groupRefusalSchema }),
+      )
+      .describe('The shared subscriptions in which no member here can take the message.'),
     unresponsive: z.array(z.string()).describe('Workers that did not respond.'),
   })
   .describe('What the subscribers on one node would do with a message.')
@@ -137,8 +146,12 @@ const explanationSchema = z
     remote: remoteClientsSchema
       .optional()
       .describe('The subscribers on other nodes and workers. Absent in older releases.'),
+    unknownPublisher: z
+      .string()
+      .optional()
+      .describe('The publisher, if no session of it was found, so that no ACL was checked.'),
     stopped: z
-      .object({ reason: z.enum(['denied', 'hook', 'rule', 'refused']), detail: z.string() })
+      .object({ reason: z.enum(['denied', 'hook', 'rule', 'refused', 'too-large']), detail: z.string() })
       .optional()
       .describe('Present if the message would not be routed at all.'),
     unresponsive: z
@@ -282,6 +295,8 @@ export function mergeRecipients(
   return {
     total: views.reduce((sum, { total }) => sum + total, 0),
     clients: views.flatMap(({ clients }) => clients).slice(0, limits.explainedItemsMax),
+    refusingGroups: views.flatMap(({ refusingGroups }) => refusingGroups),
+    publisherFound: views.some(({ publisherFound }) => publisherFound),
     publisherDenied: views.some(({ publisherDenied }) => publisherDenied),
     unresponsive,
   }

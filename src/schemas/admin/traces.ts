@@ -20,7 +20,7 @@ const spanSchema = z
       .enum(['publish', 'forward', 'receive', 'deliver'])
       .describe(
         'publish: on the node of the publisher. forward: in transit to another node. receive: on that other node. ' +
-          'deliver: an outcome for one recipient, in the attribute `grapevine.outcome`: sent, acknowledged, queued or not-delivered.',
+          'deliver: an outcome for one recipient, in the attribute `grapevine.outcome`: sent, acknowledged, unacknowledged, queued or not-delivered.',
       ),
     nodeId: z.string(),
     startMs: atSchema,

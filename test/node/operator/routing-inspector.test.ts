@@ -46,6 +46,7 @@ class Inspected {
       timeline: { wallAt: atMs => atMs },
       nodeId: 'self',
       topicLevelsMax: 8,
+      packetBytesMax: 1024,
       acceptTimeoutMs: 1000,
       localIndex: this.localIndex,
       remoteIndex: this.remoteIndex,
