@@ -29,9 +29,11 @@ export interface Admission {
   readonly isOverloaded: boolean
   /** True while the node `isOverloaded`, or handles a wave of lost connections. */
   readonly isBusy: boolean
+  /** The handshakes and CONNECTs that have yet to start. */
+  readonly waitingCount: number
   /** Call for each connection that is accepted on a port with `socketCount` listening sockets. */
   noteAccepted(socketCount: number): void
-  /** Call for each connection from the primary process, with the longest wait in its queue for this worker. */
+  /** Call for each batch of connections from the primary process, with the longest wait in its queue for this worker. */
   noteHandedOver(backlogMs: number): void
   /** Returns false if the handshake must go through `enqueue`. */
   admitsHandshake(): boolean

@@ -186,10 +186,8 @@ async function open(
       if (handed === undefined || systemErrorCode(error) !== 'ENOTSUP') throw listenError(error, options)
     }
   }
-  handed.onSocket(listenerKey(options), (socket, backlogMs) => {
-    admission?.noteHandedOver(backlogMs)
-    server.emit('connection', socket)
-  })
+  handed.admission = admission
+  handed.onSocket(listenerKey(options), socket => void server.emit('connection', socket))
   return []
 }
 

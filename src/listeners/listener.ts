@@ -86,8 +86,10 @@ export interface Listener {
 export interface HandedSockets extends WorkerTickets {
   /** True for a worker that serves no clients, and so must not listen on the ports that the workers share. */
   readonly isDedicated?: boolean
+  /** Set by the listeners. It learns of the primary's backlog, and limits the number of connections that are handed over at once. */
+  admission?: Pick<Admission, 'noteHandedOver' | 'waitingCount'> | undefined
   /** `listener` is a `listenerKey`. Bytes that the primary process has read are back in the socket's read buffer. */
-  onSocket(listener: string, take: (socket: Socket, backlogMs: number) => void): void
+  onSocket(listener: string, take: (socket: Socket) => void): void
 }
 
 /** Returns a key that is unique among a node's listeners, as names in `mqtt.listeners` cannot start with a colon. */

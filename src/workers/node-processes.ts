@@ -6,7 +6,12 @@ import { writeEarlyRestartNotice } from '../node/wiring/early-restart-notice.ts'
 import { onChildExit } from '../system/child-exit.ts'
 import { heapFlags } from '../system/heap-flags.ts'
 import { tlsFlags } from '../listeners/tls-policy.ts'
-import type { FromNodeProcess, StopRelease, ToNodeProcess } from './node-protocol.ts'
+import {
+  DESCRIPTOR_CHANNEL,
+  type FromNodeProcess,
+  type StopRelease,
+  type ToNodeProcess,
+} from './node-protocol.ts'
 import type { NodeEndpoints, RunningNodes } from './running-nodes.ts'
 import { StopBarrier, type StoppingWorker } from './stop-barrier.ts'
 import { SupervisedProcess, type ProcessHandle } from './supervised-process.ts'
@@ -14,7 +19,7 @@ import { SupervisedProcess, type ProcessHandle } from './supervised-process.ts'
 const STOP_GRACE_MS = 8000
 const STDERR = 2
 
-type NodeMessage = Exclude<FromNodeProcess, { type: 'stopping' }>
+type NodeMessage = Exclude<FromNodeProcess, { type: 'stopping' | 'clients-taken' }>
 
 export interface NodeProcessesOptions extends ClockAndLogger {
   readonly orders: readonly ToNodeProcess[]
@@ -111,7 +116,7 @@ function spawnNode(
   const flags = [...heapFlags(processes), ...tlsFlags()]
   const child = spawn(process.execPath, [...flags, process.argv[1] ?? '', 'dev-node'], {
     detached: true,
-    stdio: ['ignore', STDERR, STDERR, 'ipc'],
+    stdio: ['ignore', STDERR, STDERR, 'ipc', 'pipe'],
     serialization: 'advanced',
   })
   const worker: StoppingWorker = {
@@ -120,8 +125,10 @@ function spawnNode(
   }
   child.on('message', (message: FromNodeProcess) => {
     if (message.type === 'stopping') barrier?.report(worker, message.isPrepared)
-    else onMessage(message, child)
+    else if (message.type !== 'clients-taken') onMessage(message, child)
   })
+  // A worker that dies with descriptors in transit resets the channel.
+  child.stdio[DESCRIPTOR_CHANNEL]?.on('error', () => undefined)
   child.once('close', () => barrier?.noteExit(worker))
   // A send error is ignored: the exit event reports a child that died early.
   child.send(order, () => undefined)

@@ -18,7 +18,10 @@ export interface ToNodeProcess {
   readonly siblings?: SiblingOptions
 }
 
-/** The IPC message that accompanies a client's socket. */
+/** A worker's end of the Unix socket on which it receives the descriptors of `HandedBatch.clients`. */
+export const DESCRIPTOR_CHANNEL = 4
+
+/** Describes a client's socket. Where descriptors cannot be passed in batches, it is an IPC message that carries the socket. */
 export interface HandedClient {
   /** The `listenerKey` of the listener that accepted the connection. */
   readonly listener: string
@@ -26,7 +29,13 @@ export interface HandedClient {
   readonly read: Uint8Array
   /** Index of the worker that issued the TLS session ticket in `read`. */
   readonly ticketIssuer: number | undefined
-  /** The longest time that a connection, including this one, has waited for this worker. */
+}
+
+/** The IPC message that ends a batch of connections. The worker responds with `clients-taken`. */
+export interface HandedBatch {
+  /** Empty if each has been sent in a message of its own. */
+  readonly clients: readonly HandedClient[]
+  /** The longest time that a connection, including these, has waited for this worker. */
   readonly backlogMs: number
 }
 
@@ -49,6 +58,8 @@ export interface StopRelease {
 export type FromNodeProcess =
   | { readonly type: 'listening'; readonly listeners: readonly string[]; readonly adminUrl: string }
   | { readonly type: 'ready' }
+  /** A worker has received a `HandedBatch`. The next may have `wantedCount` connections. */
+  | { readonly type: 'clients-taken'; readonly wantedCount: number }
   /** A worker has reloaded a listener's TLS files. */
   | { readonly type: 'tls-reloaded' }
   /** A worker has applied this configuration; see `ConfigOrigin.reloaded`. */

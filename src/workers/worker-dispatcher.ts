@@ -4,6 +4,7 @@ import type { AcceptedConnection } from './acceptor.ts'
 import { AddressBalancer } from './address-balancer.ts'
 import type { Affinity } from './affinity.ts'
 import { preferredWorker } from '../../core/preferred-worker.ts'
+import { channelTo } from './worker-channel.ts'
 import { WorkerQueue } from './worker-queue.ts'
 
 /** Dispatches each connection to the worker that probably has its session, or round-robin if it has no affinity. */
@@ -21,7 +22,7 @@ export class WorkerDispatcher {
   }
 
   open(index: number, worker: ChildProcess): void {
-    this.#queues[index]?.open(worker)
+    this.#queues[index]?.open(channelTo(worker))
   }
 
   close(index: number): void {

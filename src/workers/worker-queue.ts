@@ -2,12 +2,11 @@
  * Queue of connections for one worker. Invariant: every socket is handed to the worker, waiting here, or closed; none
  * is leaked.
  */
-import type { ChildProcess } from 'node:child_process'
 import { OVERLOAD_WAIT_MS } from '../../core/ports/admission.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
-import { handleOf, type SocketHandle, socketInternals, stopReading } from '../system/socket-internals.ts'
+import { stopReading } from '../system/socket-internals.ts'
 import type { AcceptedConnection } from './acceptor.ts'
-import type { HandedClient } from './node-protocol.ts'
+import type { WorkerChannel } from './worker-channel.ts'
 
 /** Maximum number of connections queued for a worker that is not listening. Further ones are closed. */
 const WAITING_MAX = 10_000
@@ -22,15 +21,13 @@ interface Waiting {
 
 export class WorkerQueue {
   readonly #clock: Clock
-  #worker: ChildProcess | undefined
+  #worker: WorkerChannel | undefined
   readonly #waiting: Waiting[] = []
   /** Connections with `hasPublished`, or whose client has connected again. They are sent first, and never newest first. */
   readonly #urgent: Waiting[] = []
   readonly #latestById = new Map<string, Waiting>()
-  /** Handles sent but possibly not yet received. Node leaves them open if the worker dies. */
-  #inTransit: Pick<SocketHandle, 'close'>[] = []
-  /** True until Node has written the latest handle. Node's own queue has no deadline, and is copied whole for each handle that it sends. */
-  #isSending = false
+  /** The batch that the worker has yet to take. One is sent at a time, so those that arrive meanwhile form the next. */
+  #inTransit: readonly AcceptedConnection[] = []
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -41,9 +38,14 @@ export class WorkerQueue {
   }
 
   /** Called when the worker is listening. Sends it the waiting connections. */
-  open(worker: ChildProcess): void {
+  open(worker: WorkerChannel): void {
     this.#worker = worker
-    this.#sendWaiting()
+    worker.onTaken(wantedCount => {
+      if (worker !== this.#worker) return
+      this.#closeInTransit()
+      this.#sendWaiting(wantedCount)
+    })
+    this.#sendWaiting(1)
   }
 
   /** Called when the worker has exited. Closes the connections in transit and their backlog, so that their clients retry at once. */
@@ -54,52 +56,45 @@ export class WorkerQueue {
       waiting.arrival.socket.destroy()
     }
     this.#worker = undefined
-    this.#isSending = false
-    for (const handle of this.#inTransit) handle.close()
-    this.#inTransit = []
+    this.#closeInTransit()
   }
 
   push(arrival: AcceptedConnection): void {
-    if (this.#worker?.connected === true && !this.#isSending) this.#send(this.#worker, arrival, 0)
+    if (this.#isWorkerReady) this.#send([arrival], 0)
     else this.#wait(arrival)
   }
 
-  #sendWaiting(): void {
-    while (this.#worker?.connected === true && !this.#isSending) {
-      const nowMs = this.#clock.now()
-      const backlogMs = nowMs - (this.#waiting[0]?.sinceMs ?? nowMs)
-      const next =
-        this.#urgent.shift() ?? (backlogMs < OVERLOAD_WAIT_MS ? this.#waiting.shift() : this.#waiting.pop())
-      if (next === undefined) return
-      this.#forget(next)
-      // After a short wait, a client that has half-closed may still expect a response.
-      const hasLeft = next.arrival.socket.readableEnded && nowMs - next.sinceMs >= OVERLOAD_WAIT_MS
-      if (hasLeft) next.arrival.socket.destroy()
-      else this.#send(this.#worker, next.arrival, backlogMs)
-    }
+  get #isWorkerReady(): boolean {
+    return this.#worker?.isConnected === true && this.#inTransit.length === 0
   }
 
-  #send(
-    worker: ChildProcess,
-    { socket, listener, read, affinity }: AcceptedConnection,
-    backlogMs: number,
-  ): void {
-    if (socket.destroyed) return
-    stopReading(socket)
-    // Without access to the handle, the socket must stay open here so that it can be closed if the worker dies.
-    const keepOpen = !socketInternals.areAvailable
-    const handle = handleOf(socket) ?? { close: () => socket.destroy() }
-    this.#inTransit.push(handle)
-    this.#isSending = true
-    const message: HandedClient = { listener, read, ticketIssuer: affinity.ticketIssuer, backlogMs }
-    worker.send(message, socket, { keepOpen }, () => {
-      if (keepOpen) socket.destroy()
-      // Node has closed the earlier handles: it sends one only after the previous one was acknowledged or could not be delivered.
-      this.#inTransit.splice(0, Math.max(0, this.#inTransit.indexOf(handle)))
-      if (worker !== this.#worker) return
-      this.#isSending = false
-      this.#sendWaiting()
-    })
+  #sendWaiting(countMax: number): void {
+    if (!this.#isWorkerReady) return
+    const nowMs = this.#clock.now()
+    const backlogMs = nowMs - (this.#waiting[0]?.sinceMs ?? nowMs)
+    const batch: AcceptedConnection[] = []
+    while (batch.length < countMax) {
+      const next =
+        this.#urgent.shift() ?? (backlogMs < OVERLOAD_WAIT_MS ? this.#waiting.shift() : this.#waiting.pop())
+      if (next === undefined) break
+      this.#forget(next)
+      const { socket } = next.arrival
+      // After a short wait, a client that has half-closed may still expect a response.
+      if (socket.readableEnded && nowMs - next.sinceMs >= OVERLOAD_WAIT_MS) socket.destroy()
+      if (!socket.destroyed) batch.push(next.arrival)
+    }
+    if (batch.length > 0) this.#send(batch, backlogMs)
+  }
+
+  #send(batch: readonly AcceptedConnection[], backlogMs: number): void {
+    for (const { socket } of batch) stopReading(socket)
+    this.#inTransit = batch
+    this.#worker?.send(batch, backlogMs)
+  }
+
+  #closeInTransit(): void {
+    for (const { socket } of this.#inTransit) socket.destroy()
+    this.#inTransit = []
   }
 
   #wait(arrival: AcceptedConnection): void {

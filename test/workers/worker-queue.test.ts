@@ -1,35 +1,77 @@
 import assert from 'node:assert/strict'
-import type { ChildProcess } from 'node:child_process'
 import { connect as connectTcp, Socket, type AddressInfo, type Server } from 'node:net'
 import { generate } from 'mqtt-packet'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { openAcceptor, type AcceptedConnection } from '../../src/workers/acceptor.ts'
 import { affinityReader } from '../../src/workers/affinity.ts'
-import type { HandedClient } from '../../src/workers/node-protocol.ts'
+import type { WorkerChannel } from '../../src/workers/worker-channel.ts'
 import { WorkerQueue } from '../../src/workers/worker-queue.ts'
 import { testComponents } from '../listeners/support/components.ts'
 import { until } from '../support/polling.ts'
 
 const PUBLISH = generate({ cmd: 'publish', topic: 't', payload: 'x', qos: 0, dup: false, retain: false })
 
+/** Takes a batch only when the test calls `take`. */
+class FakeWorker implements WorkerChannel {
+  readonly isConnected = true
+  readonly batches: { arrivals: readonly AcceptedConnection[]; backlogMs: number }[] = []
+  take: (wantedCount: number) => void = () => undefined
+
+  send(arrivals: readonly AcceptedConnection[], backlogMs: number): void {
+    this.batches.push({ arrivals, backlogMs })
+  }
+
+  onTaken(listener: (wantedCount: number) => void): void {
+    this.take = listener
+  }
+}
+
 describe('The queue of a slow worker', () => {
-  it('sends clients that have published first, and the others newest first once they have waited for a second', async () => {
-    const clock = new VirtualClock()
-    const queue = new WorkerQueue(clock)
-    const sent: string[] = []
-    const send = (message: HandedClient, _socket: Socket, _options: object, done: () => void): void => {
-      sent.push(`${message.listener} ${message.backlogMs}`)
-      clock.schedule(400, done)
-    }
-    queue.open({ connected: true, send } as unknown as ChildProcess)
-    const readAffinity = affinityReader({ protocol: 'mqtt', host: '127.0.0.1', port: 0 })
-    for (const clientId of ['a', 'b', 'c', 'sensor', 'd']) {
+  const readAffinity = affinityReader({ protocol: 'mqtt', host: '127.0.0.1', port: 0 })
+  let clock: VirtualClock
+  let queue: WorkerQueue
+  let worker: FakeWorker
+  let sockets: Socket[]
+
+  beforeEach(() => {
+    clock = new VirtualClock()
+    queue = new WorkerQueue(clock)
+    worker = new FakeWorker()
+    queue.open(worker)
+    sockets = ['a', 'b', 'c', 'sensor', 'd'].map(clientId => {
       const connect = generate({ cmd: 'connect', clientId })
       const read = clientId === 'sensor' ? Buffer.concat([connect, PUBLISH]) : connect
-      queue.push({ socket: new Socket(), listener: clientId, affinity: readAffinity(read, () => '')!, read })
-    }
+      const socket = new Socket()
+      queue.push({ socket, listener: clientId, affinity: readAffinity(read, () => '')!, read })
+      return socket
+    })
+  })
+
+  const sent = (): string[] =>
+    worker.batches.map(
+      ({ arrivals, backlogMs }) => `${arrivals.map(each => each.listener).join()} ${backlogMs}`,
+    )
+
+  it('sends clients that have published first, and the others newest first once they have waited for a second', async () => {
+    clock.repeat(400, () => worker.take(1))
     await clock.advance(2000)
-    assert.deepEqual(sent, ['a 0', 'sensor 400', 'b 800', 'd 1200', 'c 1600'])
+    assert.deepEqual(sent(), ['a 0', 'sensor 400', 'b 800', 'd 1200', 'c 1600'])
+  })
+
+  it('sends as many waiting clients at once as the worker wants', () => {
+    worker.take(3)
+    worker.take(3)
+    assert.deepEqual(sent(), ['a 0', 'sensor,b,c 0', 'd 0'])
+  })
+
+  it('closes its own descriptors once the worker has taken them, or has exited', () => {
+    worker.take(2)
+    assert.deepEqual(
+      sockets.map(({ destroyed }) => destroyed),
+      [true, false, false, false, false],
+    )
+    queue.close()
+    assert.ok(sockets.every(({ destroyed }) => destroyed))
   })
 })
 
@@ -37,18 +79,14 @@ describe('Connections that wait for a blocked worker', () => {
   let clock: VirtualClock
   let acceptor: Server
   let arrivals: AcceptedConnection[]
-  let sent: Socket[]
-  let onReceived: (() => void)[]
+  let worker: FakeWorker
 
   beforeEach(async () => {
     clock = new VirtualClock()
-    ;[arrivals, sent, onReceived] = [[], [], []]
+    arrivals = []
+    worker = new FakeWorker()
     const queue = new WorkerQueue(clock)
-    const send = (_message: HandedClient, socket: Socket, _options: object, done: () => void): void => {
-      sent.push(socket)
-      onReceived.push(done)
-    }
-    queue.open({ connected: true, send } as unknown as ChildProcess)
+    queue.open(worker)
     const address = { host: '127.0.0.1', port: 0 }
     const options = {
       ...address,
@@ -82,8 +120,8 @@ describe('Connections that wait for a blocked worker', () => {
   /** Returns the connections that the worker receives, numbered in order of arrival. */
   async function unblockAfter(delayMs: number): Promise<number[]> {
     await clock.advance(delayMs)
-    for (const done of onReceived) done()
-    return sent.map(socket => arrivals.findIndex(arrival => arrival.socket === socket))
+    worker.take(10)
+    return worker.batches.flatMap(batch => batch.arrivals.map(arrival => arrivals.indexOf(arrival)))
   }
 
   it('keep their order if they have the same client id', async () => {

@@ -76,6 +76,10 @@ export class AdmissionControl implements Admission {
     return this.isOverloaded || this.#clock.now() - this.#waveAtMs < WAVE_MS
   }
 
+  get waitingCount(): number {
+    return this.#arrivals.length + this.#queues.size
+  }
+
   get delayedCount(): number {
     return this.#queues.delayedCount
   }
