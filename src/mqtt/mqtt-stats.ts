@@ -87,7 +87,8 @@ const DISCARD_COUNTERS: Record<DiscardReason, (keyof MqttStats & `dropped${strin
   deleted: 'droppedWithBacklog',
   purged: 'droppedWithBacklog',
   damaged: 'droppedDamaged',
-  // The routing core counts these.
+  // The connectors and the routing core count these.
+  excluded: undefined,
   'group-empty': undefined,
   'node-forgotten': undefined,
 }
