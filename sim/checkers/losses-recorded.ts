@@ -49,7 +49,7 @@ function checkClient(
   let absentCount = 0
   for (const publish of history.publishes.filter(({ topic }) => topic === filter)) {
     const payload = payloadOf(publish.publisher, publish.sequence)
-    const absentCopies = absentCopiesOf(publish, received.get(payload)?.[0], subscriptions, attempts)
+    const absentCopies = absentCopiesOf(publish, received.get(payload)?.[0], subscriptions, attempts, outcome)
     absentCount += Math.max(absentCopies, duplicatesLostOf(publish, own.get(payload) ?? [], outcome))
     const claim = own.get(payload)?.find(({ wasSent, isCommitted }) => !wasSent && isCommitted())
     if (claim !== undefined && absentCopies === 0)
@@ -94,6 +94,7 @@ function absentCopiesOf(
   delivery: DeliveryRecord | undefined,
   subscriptions: readonly SubscriptionRecord[],
   attempts: readonly SubscribeAttempt[],
+  { permanentEnds }: Outcome,
 ): number {
   const copies = qos === 1 ? sends.length : 1
   if (delivery === undefined) return copies
@@ -105,8 +106,13 @@ function absentCopiesOf(
     atMs > sends[0]!.atMs && sends.some(send => send.atMs >= atMs && send.atMs <= refusedMs)
   const reachesTwoSessions =
     subscriptions.slice(1).some(isUnderWayAt) || attempts.some(precedesRetransmission)
-  const { disconnectReadMs, lastWrittenMs = 0 } = delivery.connection
-  const mayBeRepeated = qos === 1 && disconnectReadMs === undefined && lastWrittenMs < acknowledgedMs
+  const { nodeId, disconnectReadMs, lastWrittenMs = 0 } = delivery.connection
+  const mayHaveCrashed =
+    disconnectReadMs === undefined ||
+    permanentEnds.some(
+      end => end.nodeId === nodeId && end.atMs >= lastWrittenMs && end.atMs <= acknowledgedMs,
+    )
+  const mayBeRepeated = qos === 1 && mayHaveCrashed && lastWrittenMs < acknowledgedMs
   return reachesTwoSessions || mayBeRepeated ? copies : copies - 1
 }
 
