@@ -23,8 +23,9 @@ import { isRefusableTopic } from '../core/queues/queue-names.ts'
 import { mayBeFrom } from '../core/retained/retained-origin.ts'
 import { eligibility, type Eligibility } from '../core/shared-members.ts'
 import { topicMatches } from '../core/topic.ts'
-import { everyGroup, isEveryGroup, isExcluded } from './index/every-group.ts'
-import { digestIfLong, isSame, SharedDispatchLog } from './forward/shared-dispatch-log.ts'
+import { everyGroup, includedIn, isEveryGroup } from './index/every-group.ts'
+import { findGroup, isSame } from './index/find-group.ts'
+import { digestIfLong, SharedDispatchLog } from './forward/shared-dispatch-log.ts'
 import { storableWill, WillOrder } from './forward/will-order.ts'
 import { SeenMessages } from './forward/seen-messages.ts'
 import type { SharedTickets } from './index/shared-tickets.ts'
@@ -148,9 +149,9 @@ export class LocalRouter {
     if (isForQueue(target)) return this.#isQueueFull(publication) ? [] : this.#index.match(topic)
     const { among = eligibility.any } = target
     if (among < eligibility.suitable) return []
-    return this.groups(topic)
-      .filter(group => (isEveryGroup(target) ? !isExcluded(group, target) : isSame(group, target)))
-      .flatMap(group => group.peek(undefined, among, publication) ?? [])
+    const groups = this.groups(topic)
+    const addressed = isEveryGroup(target) ? includedIn(target, groups) : [findGroup(groups, target)]
+    return addressed.flatMap(group => group?.peek(undefined, among, publication) ?? [])
   }
 
   /** Delivers to all local subscribers and to one local member of each shared subscription. */
@@ -345,15 +346,11 @@ export class LocalRouter {
   ): number | undefined {
     if (isForQueue(target)) return this.offerToQueue(publication, sender)
     const groups = this.#index.matchShared(publication.topic)
-    if (!isEveryGroup(target)) {
-      const found = groups.find(group => isSame(group, target))
-      return this.#deliverToOne(publication, target, found, sender)
-    }
+    if (!isEveryGroup(target))
+      return this.#deliverToOne(publication, target, findGroup(groups, target), sender)
     let storeSequence = 0
-    for (const group of groups) {
-      if (isExcluded(group, target)) continue
+    for (const group of includedIn(target, groups))
       storeSequence = Math.max(storeSequence, this.#deliverToOne(publication, group, group, sender) ?? 0)
-    }
     return sender === undefined
       ? storeSequence
       : Math.max(storeSequence, this.#deliverToLeaving(publication, target, sender))
@@ -407,9 +404,9 @@ export class LocalRouter {
     const before = this.journal.appended
     let isDuplicate = false
     const served: SharedTarget[] = [...this.#index.matchShared(publication.topic)]
-    for (const member of this.#leaving) {
+    for (const member of includedIn(target, [...this.#leaving])) {
       const isServed = served.some(group => isSame(group, member))
-      if (isServed || isExcluded(member, target) || !topicMatches(member.filter, publication.topic)) continue
+      if (isServed || !topicMatches(member.filter, publication.topic)) continue
       if (member.subscriber.mayRead?.(publication.topic, member.group) === false) continue
       served.push(member)
       const { id, qos } = publication

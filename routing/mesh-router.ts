@@ -22,9 +22,10 @@ import type {
 import { isWillId, type MessageId, type Publication } from '../core/publication.ts'
 import { eligibility } from '../core/shared-members.ts'
 import { everyGroupBut, isEveryGroup } from './index/every-group.ts'
+import { findGroup } from './index/find-group.ts'
 import { addsToGroupBacklog, DUPLICATE, type LocalRouter, isForQueue } from './local-router.ts'
 import { interestedIn, type IsForPart } from './interested-nodes.ts'
-import { isSame, type SharedDispatch } from './forward/shared-dispatch-log.ts'
+import type { SharedDispatch } from './forward/shared-dispatch-log.ts'
 import { CountingAcceptance } from '../core/counting-acceptance.ts'
 import { MessageIds } from './forward/message-ids.ts'
 import type { PeerForwarder } from './forward/peer-forwarder.ts'
@@ -246,8 +247,8 @@ export class MeshRouter implements PublishRouter {
   /** True if the node is this one, is a cluster member, has unknown interest, or is still indexed for the group. */
   #mayStillHave({ target, nodeId }: SharedDispatch, topic: string): boolean {
     if (nodeId === this.self || this.#forwarder.members.includes(nodeId)) return true
-    const group = this.#remote.matchShared(topic)?.find(found => isSame(found, target))
-    return this.#remote.unknownNodes.includes(nodeId) || group?.members.has(nodeId) === true
+    const { remote } = this.#matched(topic, target)
+    return this.#remote.unknownNodes.includes(nodeId) || remote?.members.has(nodeId) === true
   }
 
   get self(): NodeId {
@@ -335,8 +336,8 @@ export class MeshRouter implements PublishRouter {
 
   #matched(topic: string, target: SharedTarget): MatchedGroup {
     return {
-      local: this.local.groups(topic).find(found => isSame(found, target)),
-      remote: this.#remote.matchShared(topic)?.find(found => isSame(found, target)),
+      local: findGroup(this.local.groups(topic), target),
+      remote: findGroup(this.#remote.matchShared(topic) ?? [], target),
     }
   }
 
@@ -355,11 +356,11 @@ export class MeshRouter implements PublishRouter {
     acceptance: Acceptance | undefined,
   ): void {
     for (const local of here) {
-      const remote = there.find(found => isSame(found, local))
+      const remote = findGroup(there, local)
       this.#dispatch(publication, { local, remote }, local, acceptance)
     }
     for (const remote of there) {
-      if (here.some(found => isSame(found, remote))) continue
+      if (findGroup(here, remote) !== undefined) continue
       this.#dispatch(publication, { local: undefined, remote }, remote, acceptance)
     }
   }
@@ -475,9 +476,9 @@ function without<T extends SharedTarget>(
   groups: readonly T[],
   dispatched: readonly SharedDispatch[],
 ): readonly T[] {
-  return dispatched.length === 0
-    ? groups
-    : groups.filter(group => !dispatched.some(({ target }) => isSame(target, group)))
+  if (dispatched.length === 0) return groups
+  const targets = dispatched.map(({ target }) => target)
+  return groups.filter(group => findGroup(targets, group) === undefined)
 }
 
 function setResizeNumber(publication: { resizeNumber?: number | undefined }, resizeNumber: number): void {

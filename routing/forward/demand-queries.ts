@@ -13,7 +13,7 @@ import {
   type Verdict,
 } from '../wire/demand-codec.ts'
 import { frameKind } from '../wire/forward-codec.ts'
-import { isSame } from './shared-dispatch-log.ts'
+import { findGroup } from '../index/find-group.ts'
 import type { ForwarderComponents } from './forward-context.ts'
 
 const RESPONSE_TIMEOUT_MS = 1000
@@ -70,7 +70,7 @@ export class DemandQueries {
 /** Returns the demand of this node's members: the free windows of the idle ones or, under a keyed strategy, the space of each key's owner. */
 export function localDemand(local: LocalRouter, query: DemandQuery): Demand {
   const { messages } = query
-  const group = messages[0] && local.groups(messages[0].topic).find(found => isSame(found, query))
+  const group = messages[0] && findGroup(local.groups(messages[0].topic), query)
   if (query.isForOrphans === true) {
     const spaces = messages.map(message => group?.hasSpaceFor(message))
     const verdicts = spaces.map(hasSpace => (hasSpace === undefined ? 'no' : hasSpace ? 'yes' : 'later'))

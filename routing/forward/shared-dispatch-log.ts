@@ -14,6 +14,7 @@ import { limits } from '../../core/limits.ts'
 import type { SharedTarget } from '../../core/ports/routing.ts'
 import type { SeenJournal } from '../../core/ports/storage/seen-journal.ts'
 import type { MessageId } from '../../core/publication.ts'
+import { isSame } from '../index/find-group.ts'
 
 export interface SharedDispatch {
   readonly target: SharedTarget
@@ -102,10 +103,6 @@ export class SharedDispatchLog {
     this.#shares.set(name, others.length === 0 ? share : others.concat(share))
     evictOldest(this.#shares, limits.seenIdsKeptMax)
   }
-}
-
-export function isSame(one: SharedTarget, other: SharedTarget): boolean {
-  return one.group === other.group && one.filter === other.filter
 }
 
 const hasher = new TopicHasher('shared keys')

@@ -24,9 +24,14 @@ export function isEveryGroup({ group }: SharedTarget): boolean {
   return group === everyGroup.group
 }
 
-/** True if the every-group target excludes `group`. */
-export function isExcluded(group: SharedTarget, { filter }: SharedTarget): boolean {
-  return filter !== '' && filter.split(BETWEEN).includes(nameOf(group))
+/** Returns the groups that the every-group target does not exclude. */
+export function includedIn<Group extends SharedTarget>(
+  { filter }: SharedTarget,
+  groups: readonly Group[],
+): readonly Group[] {
+  if (filter === '') return groups
+  const excluded = new Set(filter.split(BETWEEN))
+  return groups.filter(group => !excluded.has(nameOf(group)))
 }
 
 function nameOf({ group, filter }: SharedTarget): string {

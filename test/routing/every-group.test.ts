@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { everyGroup, everyGroupBut, isEveryGroup, isExcluded } from '../../routing/index/every-group.ts'
+import { everyGroup, everyGroupBut, includedIn, isEveryGroup } from '../../routing/index/every-group.ts'
 
 describe('the forward target that stands for every shared-subscription group', () => {
   it('excludes exactly the listed groups, even if their names or filters contain control characters', () => {
@@ -9,13 +9,12 @@ describe('the forward target that stands for every shared-subscription group', (
     ]
     const target = everyGroupBut(named)
     assert.ok(isEveryGroup(target))
-    for (const group of named) assert.ok(isExcluded(group, target))
-    for (const group of [
+    const others = [
       { group: 'g', filter: 't' },
       { group: 'h', filter: 't/+' },
-    ])
-      assert.ok(!isExcluded(group, target))
-    assert.ok(!isExcluded({ group: 'g', filter: 't/+' }, everyGroup))
+    ]
+    assert.deepEqual(includedIn(target, [...named, ...others]), others)
+    assert.deepEqual(includedIn(everyGroup, named), named)
   })
 
   it('excludes nothing when the list of exclusions exceeds 65,535 bytes', () => {

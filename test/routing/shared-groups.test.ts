@@ -298,6 +298,24 @@ describe('a shared subscription across nodes', () => {
     assert.equal(got.get('b')?.length, 10)
   })
 
+  it('is dispatched without being compared with each other group of its topic', async () => {
+    const groupCount = 500
+    let readCount = 0
+    for (const node of [a, b])
+      for (const number of numbers(1, groupCount)) node.index.add({ ...member(node), group: `g${number}` })
+    a.sharedElsewhere = numbers(1, groupCount).map(number => ({
+      ...remoteGroup({ b: 1 }),
+      get group() {
+        readCount++
+        return `g${number}`
+      },
+    }))
+    publish(a, 1, 1, 1)
+    await clock.advance(50)
+    assert.equal(all().length, groupCount + 1)
+    assert.ok(readCount < 10 * groupCount, `${readCount} reads`)
+  })
+
   describe('whose members may not read every topic', () => {
     /** Lets each node's member read only the topics that are listed for it. */
     function allow(topics: Record<NodeId, readonly string[]>): void {
