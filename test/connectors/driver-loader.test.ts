@@ -22,4 +22,22 @@ describe('DriverLoader', () => {
     await loader.load()
     assert.equal(loader.redact('<key> <token 99> <token 98> <token 0>'), '*** *** *** <token 0>')
   })
+
+  it('redacts the token of an Authorization header that is quoted without its scheme', async () => {
+    const createDriver = async (_: unknown, context: DriverContext) => {
+      await context.readSecret('authorization')
+      return {}
+    }
+    const adapters = {
+      readSecret: () => Promise.resolve('Bearer 0123456789'),
+      types: new Map([['sink', { createDriver }]]),
+    }
+    const loader = new DriverLoader(
+      adapters as unknown as ConnectorAdapters,
+      { type: 'sink' } as never,
+      {} as never,
+    )
+    await loader.load()
+    assert.equal(loader.redact('unknown token 0123456789'), 'unknown token ***')
+  })
 })

@@ -6,6 +6,8 @@ import type { ConnectorDefinition } from '../../../core/ports/queues.ts'
 const ERROR_LENGTH_MAX = 500
 /** An error may still quote a secret that has just been rotated. */
 const VERSIONS_PER_SECRET = 8
+/** A destination may quote the token of an Authorization header without its scheme. */
+const SCHEME = /^\w+ +(?=\S{6,}$)/
 
 export class DriverLoader {
   readonly #adapters: ConnectorAdapters
@@ -45,7 +47,7 @@ export class DriverLoader {
   }
 
   redact(text: string): string {
-    const secrets = [...this.#secrets.values()].flat()
+    const secrets = [...this.#secrets.values()].flat().flatMap(secret => [secret, secret.replace(SCHEME, '')])
     const redacted = secrets.reduce((rest, secret) => rest.replaceAll(secret, '***'), text)
     return printable(redacted, ERROR_LENGTH_MAX)
   }
