@@ -24,6 +24,7 @@ pub struct ContextOptions {
     pub client_ca: Option<String>,
     pub crls: Vec<String>,
     pub requires_certificate: bool,
+    pub alpn_protocol: Option<String>,
 }
 
 /// rustls selects a group without regard to the client's key shares, so each group has its own configuration.
@@ -70,6 +71,7 @@ impl Context {
             };
             let mut config = builder.with_cert_resolver(identity.clone());
             config.ignore_client_order = true;
+            config.alpn_protocols = options.alpn_protocol.iter().map(|name| name.as_bytes().into()).collect();
             config.session_storage = Arc::new(NoServerSessionStorage {});
             config.send_tls13_tickets = 1;
             configs.push(GroupConfig { group, config: Arc::new(config) });

@@ -15,13 +15,11 @@ export function checkListeners(config: NodeConfig, report: ReportFault): void {
   checkPorts(config, report)
   checkTls(config, report)
   const { listeners } = config.mqtt
-  for (const [index, { name, tls, ws, auth }] of listeners.entries()) {
+  for (const [index, { name, tls, auth }] of listeners.entries()) {
     const fault = (message: string): void => report('mqtt.listeners', `${name}: ${message}`)
     if (listeners.findIndex(other => other.name === name) < index) fault('duplicate name')
     if (tls?.clientCrlFile !== undefined && tls.clientCaFile === undefined)
       fault('tls.clientCaFile: is required with clientCrlFile')
-    if (tls?.engine === 'native' && ws !== undefined)
-      fault('tls.engine: the native engine does not serve WebSocket; use auto or node')
     if (new Set(auth.order).size < (auth.order?.length ?? 0)) fault('auth.order: lists a source twice')
   }
 }

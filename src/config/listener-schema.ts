@@ -28,7 +28,7 @@ export const tlsEngine = z
   .enum(['auto', 'native', 'node'])
   .default('auto')
   .describe(
-    'TLS implementation: auto uses the native addon if it loads, native refuses to start without it, and node never uses it; secure WebSocket always uses node',
+    'TLS implementation, also of secure WebSocket: auto uses the native addon if it loads, native refuses to start without it, and node never uses it',
   )
 
 export const chainFile = path

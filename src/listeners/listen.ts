@@ -94,9 +94,8 @@ export async function listen(
     case 'mqtts': {
       const buffers = new ReadBuffers()
       const tls = await tlsOptions(options.tls, components)
-      const onStream = (stream: ByteStream): void => onConnection(server, stream)
-      const server = createTlsServer(tls, socket => onStream(new SocketStream(socket, buffers)))
-      return bindTls(server, options, components, tls, options.tls.engine === 'node' ? undefined : onStream)
+      const server = createTlsServer(tls, socket => onConnection(server, new SocketStream(socket, buffers)))
+      return bindTls(server, options, components, tls, accept)
     }
     case 'ws': {
       const { acceptUpgrades, upgradeServerOptions } = await import('./web-socket-upgrade.ts')
@@ -105,11 +104,11 @@ export async function listen(
       return bind(server, options, components)
     }
     case 'wss': {
-      const { acceptUpgrades, upgradeServerOptions } = await import('./web-socket-upgrade.ts')
+      const { acceptUpgrades, httpAcceptor, upgradeServerOptions } = await import('./web-socket-upgrade.ts')
       const tls = await tlsOptions(options.tls, components)
       const server = createHttpsServer({ ...upgradeServerOptions, ...tls })
       acceptUpgrades(server, options, components, stream => onConnection(server, stream))
-      return bindTls(server, options, components, tls)
+      return bindTls(server, options, components, tls, httpAcceptor(server))
     }
   }
 }
@@ -213,13 +212,13 @@ function screenConnections(
   })
 }
 
-/** With `acceptNative`, the native engine serves the connections that it can, and passes them to that function. */
+/** Unless it is disabled, the native engine serves the connections that it can, and passes them to `acceptNative`. */
 async function bindTls(
   server: TlsServer,
   options: Extract<ListenerOptions, { readonly protocol: 'mqtts' | 'wss' }>,
   components: ListenerComponents,
   loaded: LoadedTls,
-  acceptNative?: (stream: ByteStream) => void,
+  acceptNative: (stream: ByteStream) => void,
 ): Promise<Listener> {
   refuseProxyHeaders(server, components)
   server.prependListener('connection', remoteOf) // caches the address for logging a failed handshake
@@ -235,8 +234,15 @@ async function bindTls(
       filesDigest: loaded.filesDigest,
     })
   const limit = new ConnectionLimit(options.connectionsMax, components)
+  const alpnProtocol = options.protocol === 'wss' ? 'http/1.1' : undefined // as Node's HTTPS server selects
+  const accept = (stream: ByteStream): void => {
+    if (closedServers.has(server)) stream.destroy()
+    else acceptNative(stream)
+  }
   const attached =
-    acceptNative && NativeTls.attach({ server, components, limit, screen, ticketKeys, accept: acceptNative })
+    options.tls.engine === 'node'
+      ? undefined
+      : NativeTls.attach({ server, components, limit, screen, ticketKeys, alpnProtocol, accept })
   const native = typeof attached === 'string' ? undefined : attached
   native?.configure(loaded)
   const isEngineBusy = native && (() => native.dispatcher.engine.queuedHandshakes() >= NATIVE_QUEUE_LENGTH)

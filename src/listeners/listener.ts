@@ -22,7 +22,7 @@ export interface ListenAddress {
 export interface TlsOptions extends TlsFiles {
   /** If true, a connection is closed unless the client presents a valid certificate that chains to a CA in `clientCaFile`. */
   readonly requiresCertificate?: boolean
-  /** Unless this is `node`, an `mqtts` listener uses the native engine if it can. */
+  /** Unless this is `node`, the listener uses the native engine if it can. */
   readonly engine?: 'auto' | 'native' | 'node'
 }
 

@@ -3,6 +3,7 @@ import type { RawData, WebSocket } from 'ws'
 import { systemErrorCode } from '../../core/errors.ts'
 import type { ByteStream, ByteStreamListener, PeerCertificate } from '../../core/ports/byte-stream.ts'
 import { closeDeadline } from './close-deadline.ts'
+import { NativeSocket } from './native/native-socket.ts'
 import { certificateOf } from './peer-certificate.ts'
 import { remoteOf } from './remote-address.ts'
 import { probeSocket } from './tcp-keep-alive.ts'
@@ -52,6 +53,8 @@ interface ClientWebSocket extends WebSocket {
 export class WebSocketStream implements ByteStream {
   readonly #webSocket: ClientWebSocket
   readonly #socket: Socket
+  /** The same as `#socket`, if the native TLS engine serves the connection. */
+  readonly #native: NativeSocket | undefined
   readonly #heartbeat: Heartbeat | undefined
   /** Time since the last output, as far as `heartbeat` has reported it. */
   #idleMs = 0
@@ -69,9 +72,10 @@ export class WebSocketStream implements ByteStream {
     this.#heartbeat = heartbeat
     this.#webSocket = webSocket
     this.#socket = socket
+    this.#native = socket instanceof NativeSocket ? socket : undefined
     webSocket[STREAM] = this
     socket[STREAM] = this
-    keepFinalInput(socket)
+    if (this.#native === undefined) keepFinalInput(socket)
     remoteOf(socket) // caches the address for logging after the connection is lost
     webSocket.on('message', onMessage).on('error', onError).on('close', onClose)
     socket.on('data', onData).on('drain', onDrain).on('error', onSocketError).on('end', onEnd)
@@ -82,16 +86,16 @@ export class WebSocketStream implements ByteStream {
   }
 
   get localPort(): number | undefined {
-    return this.#socket.localPort
+    return (this.#native?.stream ?? this.#socket).localPort
   }
 
   get certificate(): PeerCertificate | undefined {
-    return certificateOf(this.#socket)
+    return this.#native === undefined ? certificateOf(this.#socket) : this.#native.stream.certificate
   }
 
   /** Includes the bytes queued in the `ws` library: it does not copy them, and callers reuse their buffers once this is 0. */
   get pendingBytes(): number {
-    return this.#webSocket.bufferedAmount
+    return this.#native?.pendingBytes ?? this.#webSocket.bufferedAmount
   }
 
   get bufferedInputBytes(): number {
@@ -117,7 +121,8 @@ export class WebSocketStream implements ByteStream {
   }
 
   probeWhenIdle(idleSecondsMax: number): void {
-    probeSocket(this.#socket, idleSecondsMax)
+    if (this.#native === undefined) probeSocket(this.#socket, idleSecondsMax)
+    else this.#native.stream.probeWhenIdle?.(idleSecondsMax)
   }
 
   heartbeat(elapsedMs: number): void {

@@ -1,11 +1,13 @@
 import type { IncomingMessage, Server, ServerOptions, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
 import { WebSocketServer, type ServerOptions as WebSocketOptions } from 'ws'
 import { limits } from '../../core/limits.ts'
 import { systemErrorCode } from '../../core/errors.ts'
 import type { ByteStream } from '../../core/ports/byte-stream.ts'
 import { CLOSE_TIMEOUT_MS, closeDeadline } from './close-deadline.ts'
 import type { ListenerComponents, UpgradeOptions } from './listener.ts'
+import { NativeSocket } from './native/native-socket.ts'
 import { startsWithProxyHeader, UNEXPECTED_PROXY_HEADER } from './proxy-header.ts'
 import { remoteOf, setRemote } from './remote-address.ts'
 import { TrustedProxies } from './trusted-proxies.ts'
@@ -82,6 +84,20 @@ export function acceptUpgrades(
         ended.note('websocket', { remote: remoteOf(socket), detail: 'a malformed upgrade request' })
     }
   })
+}
+
+/**
+ * Returns a function that has an HTTPS server read requests from a connection of the native TLS engine. Call it before the server gets
+ * `secureConnection` handlers that expect Node's TLS.
+ */
+export function httpAcceptor(server: Server): (stream: ByteStream) => void {
+  const handlers = server.listeners('secureConnection')
+  return stream => {
+    // eslint-disable-next-line @typescript-eslint/no-unsafe-class-instance-assignment -- the HTTP server accepts any duplex stream
+    const socket = new NativeSocket(stream) as Duplex as Socket
+    setRemote(socket, stream.remote)
+    for (const handler of handlers) handler.call(server, socket)
+  }
 }
 
 function offersMqtt({ headers }: IncomingMessage): boolean {

@@ -80,7 +80,8 @@ describeNative('Listener streams (native TLS)', () => {
     assert.ok(pair.stream instanceof NativeStream)
     return pair
   })
-  testFinalInput('mqtts', () => tls)
+  byteStreamContract('A secure WebSocket', REMOTE, () => connect({ ...WEB_SOCKET, protocol: 'wss', tls }))
+  for (const protocol of ['mqtts', 'wss'] as const) testFinalInput(protocol, () => tls)
 })
 
 function testFinalInput(protocol: ListenerOptions['protocol'], tls: () => TlsOptions): void {

@@ -16,6 +16,7 @@ const LISTENERS = [
   ['mqtts', 'node'],
   ['mqtts', 'auto'],
   ['wss', 'node'],
+  ['wss', 'auto'],
   ['ws', 'node'],
 ] as const
 

@@ -42,7 +42,7 @@ for (const { title, workers, isLimited } of setups) {
     before(async () => {
       certificates = new Certificates()
       const tls = certificates.make('server')
-      const kinds = [{}, { tls }, { tls: { ...tls, engine: 'node' } }, { ws: {} }, { ws: {}, tls }]
+      const kinds = [undefined, tls, { ...tls, engine: 'node' }].flatMap(tls => [{ tls }, { tls, ws: {} }])
       const listeners = [[], ['127.0.0.1']]
         .flatMap(proxyProtocol => kinds.map(kind => ({ ...kind, proxyProtocol })))
         .map((listener, index) => ({ ...listener, name: `l${index}`, host: '127.0.0.1', port: 0 }))

@@ -101,10 +101,11 @@ describe('keepAliveProbes', () => {
   itProbes('TCP', () => ({}))
   itProbes('TLS', () => ({ tls: { ...LOCAL, ...files, engine: 'node' } }))
   itProbes('WebSocket', () => ({ ws: LOCAL }))
-  itProbes('secure WebSocket', () => ({ wss: LOCAL, tls: files }))
-  describeNative('with the native engine', () =>
-    itProbes('TLS', () => ({ tls: { ...LOCAL, ...files, engine: 'native' } })),
-  )
+  itProbes('secure WebSocket', () => ({ wss: LOCAL, tls: { ...files, engine: 'node' } }))
+  describeNative('with the native engine', () => {
+    itProbes('TLS', () => ({ tls: { ...LOCAL, ...files, engine: 'native' } }))
+    itProbes('secure WebSocket', () => ({ wss: LOCAL, tls: { ...files, engine: 'native' } }))
+  })
 
   it('enforces mqtt.keepAliveMax on an MQTT 3 client, which cannot be told a shorter keep-alive', async () => {
     assert(((await probeDelayOf({ keepAliveMax: 40 }, 3600)) ?? Infinity) <= 40)

@@ -18,7 +18,10 @@ const HEADERS = [
 
 for (const protocol of ['mqtts', 'ws', 'wss'] as const)
   describe(`An unexpected PROXY header (${protocol})`, () => headerTests(protocol, 'node'))
-describeNative('An unexpected PROXY header (native TLS)', () => headerTests('mqtts', 'native'))
+for (const protocol of ['mqtts', 'wss'] as const)
+  describeNative(`An unexpected PROXY header (${protocol}, native TLS)`, () =>
+    headerTests(protocol, 'native'),
+  )
 
 function headerTests(protocol: 'mqtts' | 'ws' | 'wss', engine: TlsEngine): void {
   let certificates: Certificates

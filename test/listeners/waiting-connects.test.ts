@@ -18,6 +18,7 @@ const LISTENERS = [
   ['mqtts', 'auto'],
   ['ws', 'node'],
   ['wss', 'node'],
+  ['wss', 'auto'],
 ] as const
 
 interface Client {

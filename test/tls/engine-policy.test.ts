@@ -37,6 +37,24 @@ describe("settings that select Node's TLS", () => {
       assert.equal(setting, `tls.${name}`)
     })
 
+  for (const protocol of ['mqtts', 'wss'] as const)
+    it(`apply to a ${protocol} listener`, async () => {
+      const original = tls.DEFAULT_CIPHERS
+      const address = { host: '127.0.0.1', port: 8883, path: '/mqtt', messageBytesMax: 1024 }
+      let engine
+      tls.DEFAULT_CIPHERS = 'HIGH'
+      const opened = new TlsEngines(undefined, 1).open(
+        { ...address, protocol, tls: { certFile: '', keyFile: '' } },
+        options => {
+          engine = 'tls' in options && options.tls.engine
+          return Promise.resolve({ url: '' })
+        },
+      )
+      tls.DEFAULT_CIPHERS = original
+      await opened
+      assert.equal(engine, 'node')
+    })
+
   /** Evaluates `nodeTlsSetting(argument)` in a new process. */
   const settingUnder = (flag: string, argument: string): string => {
     const policy = JSON.stringify(import.meta.resolve('../../src/listeners/tls-policy.ts'))

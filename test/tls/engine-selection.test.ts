@@ -97,15 +97,6 @@ describe('tls.engine', function () {
     assert.equal(code, 2)
   })
 
-  it('native is invalid on a WebSocket listener', async () => {
-    const { stderr } = await runCli([
-      'config',
-      'check',
-      configFile({ listeners: [{ ...nativeListener(), ws: {} }] }),
-    ])
-    assert.match(stderr, /fleet: tls\.engine: the native engine does not serve WebSocket/)
-  })
-
   it('auto selects Node under a TLS flag of Node, which also applies to workers', async () => {
     await start({ workers: 2, nodeArgs: ['--tls-max-v1.2'] })
     await assert.rejects(connect({ minVersion: 'TLSv1.3' }))

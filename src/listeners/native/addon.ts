@@ -27,6 +27,8 @@ interface ContextOptions {
   /** One PEM block each. */
   readonly crls: readonly string[]
   readonly requiresCertificate: boolean
+  /** A client that offers only other protocols is refused. If undefined, the client's offer is ignored. */
+  readonly alpnProtocol: string | undefined
 }
 
 export interface Context {

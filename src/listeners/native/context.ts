@@ -5,7 +5,12 @@ import { certificatesOf, type LoadedTls } from '../tls-files.ts'
 import type { Addon, Context } from './addon.ts'
 
 /** Returns the addon's equivalent of Node's secure context. Throws if the addon cannot use the files. */
-export function createContext(addon: Addon, tls: LoadedTls, requiresCertificate: boolean): Context {
+export function createContext(
+  addon: Addon,
+  tls: LoadedTls,
+  requiresCertificate: boolean,
+  alpnProtocol?: string,
+): Context {
   const chain = serverChain(tls)
   const key = createPrivateKey(tls.key)
   if (chain[0]?.checkPrivateKey(key) !== true) throw new Error('tls.certFile has an unusual PEM format')
@@ -15,6 +20,7 @@ export function createContext(addon: Addon, tls: LoadedTls, requiresCertificate:
     clientCa: tls.ca,
     crls: tls.crl?.map(String) ?? [],
     requiresCertificate,
+    alpnProtocol,
   })
 }
 

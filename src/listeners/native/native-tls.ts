@@ -29,6 +29,7 @@ interface ListenerParts {
   readonly limit: ConnectionLimit
   readonly screen: CertificateScreen
   readonly ticketKeys: TicketKeys | undefined
+  readonly alpnProtocol: string | undefined
   readonly accept: (stream: ByteStream) => void
 }
 
@@ -73,8 +74,9 @@ export class NativeTls implements StreamOwner {
 
   /** Applies TLS files to new connections. Call it once the server has the same files and its new ticket keys. */
   configure(tls: LoadedTls): void {
+    const { screen, alpnProtocol } = this.#parts
     try {
-      this.#context = createContext(this.#addon, tls, this.#parts.screen.isRequired)
+      this.#context = createContext(this.#addon, tls, screen.isRequired, alpnProtocol)
       this.fallbackReason = undefined
     } catch (error) {
       this.#context = undefined

@@ -51,7 +51,8 @@ export class TlsEngines {
     options: ListenerOptions,
     listen: (options: ListenerOptions) => Promise<T>,
   ): Promise<T> {
-    const wantsNative = options.protocol === 'mqtts' && options.tls.engine !== 'node'
+    const wantsNative =
+      (options.protocol === 'mqtts' || options.protocol === 'wss') && options.tls.engine !== 'node'
     const conflict = wantsNative ? conflictingSetting() : undefined
     const listener = await listen(
       wantsNative && conflict !== undefined

@@ -1,9 +1,8 @@
 import { once } from 'node:events'
-import { connect } from 'node:net'
+import type { Socket } from 'node:net'
 
-/** Sends `request` to a loopback port and returns everything received until the server closes. */
-export async function rawHttp(port: number, request: string): Promise<string> {
-  const socket = connect(port, '127.0.0.1')
+/** Sends `request` and returns everything received until the server closes. */
+export async function rawHttp(socket: Socket, request: string): Promise<string> {
   socket.write(request)
   let answer = ''
   socket.setEncoding('latin1').on('data', (text: string) => (answer += text))
