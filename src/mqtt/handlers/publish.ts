@@ -84,11 +84,11 @@ export function handlePublish(
   const slot = connection.openSlot(qos === 1 ? packetType.puback : packetType.pubrec, packetId)
   slot.countPayload(payloadBytes)
   if (verdict === undefined || verdict === 'dropped' || isPublication(verdict)) {
-    const publication = verdict === 'dropped' ? undefined : (verdict ?? copyPublication(connection, topic))
+    const publication = verdict === 'dropped' ? undefined : (verdict ?? keepPublication(connection, topic))
     if (qos === 2) routeExactlyOnce(connection, publication, slot)
     else if (publication !== undefined) route(connection, publication, slot)
   } else slot.fail(verdict)
-  if (connection.version < 5) retryIfFailed(connection, slot, topic, copyPublication)
+  if (connection.version < 5) retryIfFailed(connection, slot, topic, keepPublication)
   connection.scheduleFlush()
   if (!slot.isFull) return 'continue'
   connection.awaitWake()
@@ -166,7 +166,9 @@ function callHook(
   hook: Pick<PublishHook, 'call'>,
   topic: string,
 ): HookVerdict | 'pending' {
-  const result = hook.call(connection, copyPublication(connection, topic))
+  // The hook may change its message, while the packet can be decoded again.
+  const payload = connection.services.decoder.copyPayload()
+  const result = hook.call(connection, keepPublication(connection, topic, payload))
   if (!(result instanceof Promise)) return result
   const resume = PublishGate.of(connection).pause()
   void result.then(verdict => {
@@ -317,11 +319,14 @@ function route(connection: Connection, publication: Publication, slot: Acknowled
   if (refusal !== undefined) slot.fail(refusal)
 }
 
-/** Copies the packet's bytes, so that a queued message does not keep the whole network chunk alive. */
-function copyPublication(connection: Connection, topic: string): Publication {
-  const { decoder } = connection.services
-  const { properties } = decoder
-  return publicationOf(connection, topic, decoder.copyPayload(), properties && Buffer.from(properties))
+/** Returns a message that can be queued without keeping other packets of its network chunk alive. */
+function keepPublication(
+  connection: Connection,
+  topic: string,
+  payload = connection.services.decoder.keepPayload(),
+): Publication {
+  const { properties } = connection.services.decoder
+  return publicationOf(connection, topic, payload, properties && Buffer.from(properties))
 }
 
 function publicationOf(

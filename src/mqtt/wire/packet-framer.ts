@@ -184,21 +184,23 @@ export class PacketFramer {
   }
 
   /**
-   * Returns the minimum size of a new buffer: twice the buffered bytes or, if larger, `#wholeBytes`. Allocating a packet in full avoids
-   * copying as it grows, and the memory is untouched until the bytes arrive.
+   * Returns the minimum size of a new buffer. Allocating a packet in full avoids copying as it grows, and the memory is untouched until the
+   * bytes arrive. Otherwise the buffer doubles, but not beyond the packet, so that its payload can be kept in place.
    */
   #allocationSize(bytes: Uint8Array, from: number, to: number): number {
-    if (this.#keptBytes > 0)
-      return Math.max(this.#keptBytes * 2, this.#wholeBytes(this.#kept as Uint8Array, 0, this.#keptBytes))
-    return this.#wholeBytes(bytes, from, to)
+    const doubled = this.#keptBytes * 2
+    const length =
+      doubled > 0
+        ? this.#packetBytes(this.#kept as Uint8Array, 0, this.#keptBytes)
+        : this.#packetBytes(bytes, from, to)
+    const preallocateMax = this.isAccepted ? PREALLOCATE_ACCEPTED_BYTES_MAX : PREALLOCATE_BYTES_MAX
+    return length <= Math.min(this.packetBytesMax, preallocateMax) ? length : Math.min(doubled, length)
   }
 
-  /** Returns the length of the packet at `start`; 0 if it is unknown or too large to preallocate, or while paused. */
-  #wholeBytes(bytes: Uint8Array, start: number, to: number): number {
-    if (this.isPaused || this.#readHeader(bytes, start, to) !== 'complete') return 0
-    const length = this.#end - start
-    const preallocateMax = this.isAccepted ? PREALLOCATE_ACCEPTED_BYTES_MAX : PREALLOCATE_BYTES_MAX
-    return length <= Math.min(this.packetBytesMax, preallocateMax) ? length : 0
+  /** Returns the length of the packet at `start`; infinite if it is unknown, or while paused, when further packets may follow it. */
+  #packetBytes(bytes: Uint8Array, start: number, to: number): number {
+    if (this.isPaused || this.#readHeader(bytes, start, to) !== 'complete') return Infinity
+    return this.#end - start
   }
 
   #clearBuffer(): void {

@@ -21,6 +21,10 @@ import {
 import { TopicTable } from './topic-table.ts'
 
 const EMPTY = new Uint8Array(0)
+/** The share of a buffer that a payload must fill to be kept in place. Queue limits do not count the rest. */
+const KEPT_SHARE_MIN = 15 / 16
+/** Smaller payloads are copied into Node's buffer pool, which is cheaper than keeping an allocation for each. */
+const KEPT_BYTES_MIN = 32 * 1024
 
 export class PublishDecoder {
   /** Empty when the packet carries only a topic alias. */
@@ -59,7 +63,16 @@ export class PublishDecoder {
     return this.bytes.subarray(this.payloadStart, this.payloadEnd)
   }
 
-  /** Returns a copy of the payload that is safe to keep. */
+  /** Returns the payload in memory that holds little else. A large packet has a buffer of its own, and is not copied again. */
+  keepPayload(): Uint8Array {
+    const { bytes, payloadStart } = this
+    const length = this.payloadEnd - payloadStart
+    if (length < KEPT_BYTES_MIN || length < bytes.buffer.byteLength * KEPT_SHARE_MIN)
+      return this.copyPayload()
+    return Buffer.from(bytes.buffer, bytes.byteOffset + payloadStart, length)
+  }
+
+  /** Returns a copy of the payload that is safe to keep and to change. */
   copyPayload(): Uint8Array {
     const copy = Buffer.allocUnsafe(this.payloadEnd - this.payloadStart)
     ;(Buffer.prototype as Buffer).copy.call(this.bytes, copy, 0, this.payloadStart, this.payloadEnd)

@@ -45,6 +45,25 @@ describe('PacketFramer', () => {
     assert.equal(sink.packets.length, 4)
   })
 
+  for (const bodyBytes of [100_000, 1_100_000])
+    it(`assembles a packet of ${bodyBytes} bytes in a buffer of exactly its size`, () => {
+      const bytes = packet(0x30, bodyBytes)
+      const framer = new PacketFramer(2_000_000, true)
+      const buffers: Buffer[] = []
+      const sink: PacketSink = {
+        onPacket: ({ buffer }) => {
+          buffers.push(Buffer.from(buffer))
+          return 'continue'
+        },
+      }
+      for (let at = 0; at < bytes.length; at += 65_536) framer.feed(bytes.subarray(at, at + 65_536), sink)
+      assert.deepEqual(
+        buffers.map(({ length }) => length),
+        [bytes.length],
+      )
+      assert.ok(buffers[0]?.equals(bytes))
+    })
+
   it('emits the same packets however the bytes are chunked', async () => {
     const answers = fc.constantFrom<SinkAction>('continue', 'pause', 'retry')
     await fc.assert(

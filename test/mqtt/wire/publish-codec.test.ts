@@ -50,6 +50,24 @@ const publish = fc.record({
 })
 
 describe('PublishDecoder and PublishEncoder', () => {
+  for (const [title, payloadBytes, otherBytes, isInPlace] of [
+    ['keep a large payload in place if it fills its buffer', 100_000, 10, true],
+    ['copy a large payload that would keep other packets alive', 100_000, 10_000, false],
+    ['copy a small payload', 1000, 0, false],
+  ] as const)
+    it(title, () => {
+      const payload = Buffer.alloc(payloadBytes, 'payload')
+      const flags = { qos: 1, dup: false, retain: false } as const
+      const packet = generate({ cmd: 'publish', topic: 'a', messageId: 1, payload, ...flags })
+      const bytes = new Uint8Array(otherBytes + packet.length).subarray(otherBytes)
+      bytes.set(packet)
+      const decoder = new PublishDecoder(8)
+      assert.equal(decoder.decode(bytes, 0, bodyStart(bytes), bytes.length, 4), undefined)
+      const kept = decoder.keepPayload()
+      assert.ok(payload.equals(kept))
+      assert.equal(kept.buffer === bytes.buffer, isInPlace)
+    })
+
   it('agree with mqtt-packet when decoding and encoding', async () => {
     const decoder = new PublishDecoder(128)
     await fc.assert(
