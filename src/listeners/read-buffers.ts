@@ -1,3 +1,5 @@
+import { SystemClock } from '../system/system-clock.ts'
+import { BufferReuse } from './buffer-reuse.ts'
 import { nursery, type Nursery } from './nursery.ts'
 
 /**
@@ -12,6 +14,9 @@ const BYTES_WHILE_MARKING = 10 * BYTES_PER_COLLECTION
 /** Smaller buffers are cheaper to leave to the garbage collector than to free explicitly. */
 const FREED_BYTES_MIN = 8 * 1024
 
+/** The allocator's settings belong to the process, so all listeners share this. */
+const processReuse = new BufferReuse(new SystemClock())
+
 /**
  * Frees the read buffers of one listener's connections promptly.
  *
@@ -21,9 +26,11 @@ const FREED_BYTES_MIN = 8 * 1024
  */
 export class ReadBuffers {
   readonly #nursery: Nursery
+  readonly #reuse: BufferReuse
   #bytes = 0
 
-  constructor(youngGeneration = nursery()) {
+  constructor(youngGeneration = nursery(), reuse = processReuse) {
+    this.#reuse = reuse
     this.#nursery = youngGeneration
   }
 
@@ -36,6 +43,7 @@ export class ReadBuffers {
     if (this.#bytes < BYTES_PER_COLLECTION) return
     if (this.#nursery.isHeapMarked && this.#bytes < BYTES_WHILE_MARKING) return
     this.#bytes = 0
+    this.#reuse.onCollection()
     this.#nursery.empty()
   }
 }
