@@ -18,6 +18,8 @@ import type { Logger } from '../../core/ports/logger.ts'
 /** How long a starting node waits for its own failover to end, before it joins under its configured id plus a suffix. */
 const NAME_TIMEOUT_MS = 5000
 const SCRUB_BYTES_PER_SECOND = 8 * 1024 * 1024
+/** Shorter than a real node's, so that a run has several passes. */
+const SCRUB_REST_MS_MIN = 10_000
 export const CHANGE_LOG_ENTRIES = 32
 
 /** The circumstances of a start that is not an ordinary one. */
@@ -36,7 +38,11 @@ export function openIntegrity(
   { clock, logger }: { clock: Clock; logger: Logger },
   isStandalone = false,
 ): OwnerIntegrity {
-  const settings = { report: new DamageReport(), scrubBytesPerSecond: SCRUB_BYTES_PER_SECOND }
+  const settings = {
+    report: new DamageReport(),
+    scrubBytesPerSecond: SCRUB_BYTES_PER_SECOND,
+    scrubRestMsMin: SCRUB_REST_MS_MIN,
+  }
   return new OwnerIntegrity(disk.open(clock), { ...settings, clock, logger, isStandalone })
 }
 

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { errorMessage, systemErrorCode } from '../../core/errors.ts'
-import { parseLog, type LogContent } from './level-log.ts'
+import { numberOf, parseLog, sortedLogs, type LogContent } from './level-log.ts'
 import { Manifest } from './salvage/level-manifest.ts'
 
 /**
@@ -55,16 +55,8 @@ export async function hasTornLog(dir: string): Promise<boolean> {
   return (await readLog(dir, newest).catch(() => undefined))?.brokenAt !== undefined
 }
 
-function sortedLogs(files: readonly string[]): string[] {
-  return files.filter(file => /^\d+\.log$/.test(file)).sort((a, b) => numberOf(a) - numberOf(b))
-}
-
 function damaged(file: string, offset: number): string {
   return `its file ${file} has invalid data from byte ${offset} on`
-}
-
-function numberOf(file: string): number {
-  return Number.parseInt(file, 10)
 }
 
 /** Reads a write's header: the sequence number of its first operation (8 bytes) and its operation count (4). */

@@ -27,6 +27,15 @@ export interface LogContent {
 
 export type LogEnd = Omit<LogContent, 'writes'>
 
+/** Returns the logs among a directory's files, oldest first. */
+export function sortedLogs(files: readonly string[]): string[] {
+  return files.filter(file => /^\d+\.log$/.test(file)).sort((a, b) => numberOf(a) - numberOf(b))
+}
+
+export function numberOf(file: string): number {
+  return Number.parseInt(file, 10)
+}
+
 /** Parses a log up to its first invalid record. */
 export function parseLog(log: Buffer): LogContent {
   const writes: Uint8Array[][] = []

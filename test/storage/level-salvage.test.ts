@@ -203,7 +203,20 @@ describe('A LevelDB with damaged files', function () {
   for (const [fault, lose] of Object.entries({
     deleted: (path: string) => rm(path),
     emptied: (path: string) => truncate(path, 0),
-  }))
+  })) {
+    it(`replaces a log that is ${fault} without a scan`, async () => {
+      await reset('nowhere')
+      await open()
+      await fill()
+      const path = await fileLike(/\.log$/)
+      await store.files.replaceLostLog()
+      assert.equal(await fileLike(/\.log$/), path)
+      await lose(path)
+      await store.files.replaceLostLog()
+      assert.notEqual(await fileLike(/\.log$/), path)
+      assert.equal((await scan()).length, COUNT)
+    })
+
     it(`replaces a log that is ${fault} while the store is open`, async () => {
       await reset('nowhere')
       await open()
@@ -215,6 +228,7 @@ describe('A LevelDB with damaged files', function () {
       await open()
       assert.deepEqual(await lostKeys(), [])
     })
+  }
 
   it('loses nothing of a log that is cut short just before the store closes', async () => {
     await reset('nowhere')

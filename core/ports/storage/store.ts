@@ -46,6 +46,8 @@ export interface StoreFiles {
   verify(range: KeyRange): Promise<void>
   /** Like `verify` for all files, one at a time. Also yields the rows of the tables, including replaced and deleted ones. */
   scan(): AsyncIterable<StorePage>
+  /** Replaces the write-ahead log if it was deleted or truncated, as `scan` does too. Reads no file unless it was. */
+  replaceLostLog(): Promise<void>
   /** Sets the only listener. It is called before reads see the outcome, and at once for damage that was found earlier. */
   onDamage(listener: (damage: FileDamage) => void): void
 }

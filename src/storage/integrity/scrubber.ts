@@ -29,6 +29,8 @@ export interface ScrubSettings {
   readonly report: DamageReport
   /** 0 disables the background verification. Damage that reads find is still repaired. */
   readonly scrubBytesPerSecond: number
+  /** The shortest rest before a pass. Default: ten minutes. */
+  readonly scrubRestMsMin?: number
 }
 
 export interface ScrubContext extends ScrubSettings {
@@ -54,9 +56,11 @@ const ROW_COST_BYTES = 2048
 const DELETIONS_COST_BYTES = 100 * ROW_COST_BYTES
 /** A few milliseconds of work between two pauses. */
 const STEP_BYTES = 512 * 1024
-/** Between passes, the scrubber rests this many times as long as a pass takes at its rate, and at least `REST_MS_MIN`. */
+/** Between passes, the scrubber rests this many times as long as a pass takes at its rate. */
 const REST_RATIO = 4
-const REST_MS_MIN = 10_000
+/** More frequent passes would mostly verify the page cache, and would be most of an idle node's work. */
+const REST_MS_MIN = 10 * 60_000
+const LOG_CHECK_INTERVAL_MS = 10_000
 /** Limits the rows that `hasDamage` reads to less than 100 ms of work. */
 const QUICK_CHECK_BYTES = 32 * 1024 * 1024
 const RETRY_MS = 1000
@@ -148,7 +152,7 @@ export class Scrubber {
   }
 
   async #scrubRepeatedly({ shedding }: RepairPolicy): Promise<void> {
-    const { clock, report, scrubBytesPerSecond } = this.#context
+    const { clock, report, scrubBytesPerSecond, scrubRestMsMin = REST_MS_MIN } = this.#context
     const { store } = this
     let passMs = 0
     const pace = async (bytes: number): Promise<void> => {
@@ -160,14 +164,23 @@ export class Scrubber {
     }
     report.stores.add(this)
     while (store.isOpen) {
-      const restMs = Math.max(REST_MS_MIN, REST_RATIO * passMs)
-      // In steps, so that a closed store is released soon.
-      for (let ms = 0; ms < restMs && store.isOpen; ms += REST_MS_MIN) await pause(clock, REST_MS_MIN)
+      await this.#rest(Math.max(scrubRestMsMin, REST_RATIO * passMs))
       passMs = 0
       if (scrubBytesPerSecond > 0 && store.isOpen)
         await this.#scrub(pace).catch((error: unknown) => this.#failed(error))
     }
     report.stores.delete(this)
+  }
+
+  /** A crash would lose the writes in a log that another program has deleted, so that check does not wait for the next pass. */
+  async #rest(restMs: number): Promise<void> {
+    const { clock, scrubBytesPerSecond } = this.#context
+    const { store } = this
+    for (let ms = 0; ms < restMs && store.isOpen; ms += LOG_CHECK_INTERVAL_MS) {
+      await pause(clock, LOG_CHECK_INTERVAL_MS)
+      if (scrubBytesPerSecond > 0 && store.isOpen)
+        await store.disk.files?.replaceLostLog().catch((error: unknown) => this.#failed(error))
+    }
   }
 
   /** The rows' own checksums reveal damage that a compaction has copied into a valid block. */

@@ -16,6 +16,7 @@ export class PreloadStore extends StoreWrapper implements Store {
   readonly files: StoreFiles = {
     verify: async range => this.store.files?.verify(range),
     scan: () => this.store.files?.scan() ?? pagesIn(this.store, ALL_KEYS),
+    replaceLostLog: async () => this.store.files?.replaceLostLog(),
     onDamage: listener => (this.#onDamage = listener),
   }
   /** The batches written to the clone. */

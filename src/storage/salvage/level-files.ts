@@ -5,12 +5,12 @@
  * Invariant: a salvage records the affected key ranges before it changes what LevelDB reads, and a crash at any point leaves each file
  * either salvaged or as it was.
  */
-import { open, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
+import { open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ignoreMissing } from '../../../core/errors.ts'
 import type { DamagedRange, FileDamage, KeyRange } from '../../../core/ports/storage/store.ts'
 import { overlaps } from '../../../core/key-ranges.ts'
-import { checkLog, parseLog, type LogEnd } from '../level-log.ts'
+import { checkLog, numberOf, parseLog, sortedLogs, type LogEnd } from '../level-log.ts'
 import { Manifest, type TableFile } from './level-manifest.ts'
 import { Table } from './level-table.ts'
 import { encodeLog, salvageLog } from './salvage-log.ts'
@@ -32,8 +32,8 @@ interface ManifestFile {
 
 export class LevelFiles {
   readonly #dir: string
-  /** The largest size at which `lostLog` has seen the current log. */
-  #seenLog = { file: '', size: 0 }
+  /** The largest size at which the current log has been seen. */
+  #seenLog = { file: '000000.log', size: 0 }
 
   constructor(dir: string) {
     this.#dir = dir
@@ -62,11 +62,23 @@ export class LevelFiles {
   /** Returns the logs with invalid data that an unfinished write cannot explain. */
   async damagedLogs(): Promise<string[]> {
     const damaged: string[] = []
-    for (const file of await readdir(this.#dir).catch(() => [])) {
-      const log = /^\d+\.log$/.test(file) ? await this.#read(file) : undefined
+    for (const file of await this.#logs()) {
+      const log = await this.#read(file)
       if (log !== undefined && isBroken(await checkLog(log))) damaged.push(file)
     }
     return damaged
+  }
+
+  /** Screens for `lostLog` without reading a file: an open database always has a log, which only grows or gives way to a newer one. */
+  async mayHaveLostLog(): Promise<boolean> {
+    const file = (await this.#logs()).at(-1)
+    if (file === undefined) return true
+    const seen = this.#seenLog
+    const size = (await stat(join(this.#dir, file)).catch(ignoreMissing))?.size
+    if (size === undefined || numberOf(file) < numberOf(seen.file)) return true
+    if (file === seen.file && size < seen.size) return true
+    this.#seenLog = { file, size }
+    return false
   }
 
   /**
@@ -119,7 +131,7 @@ export class LevelFiles {
       return true
     }
     for (const file of await this.damagedLogs()) {
-      if (Number.parseInt(file, 10) < manifest.logNumber) continue
+      if (numberOf(file) < manifest.logNumber) continue
       const { writes, damage } = salvageLog(await readFile(join(this.#dir, file)))
       if (await accept(file, damage)) await this.#replace(file, encodeLog(writes))
     }
@@ -147,6 +159,11 @@ export class LevelFiles {
 
   forgetRanges(): Promise<void> {
     return rm(join(this.#dir, RANGES_FILE), { force: true })
+  }
+
+  /** Oldest first. */
+  async #logs(): Promise<string[]> {
+    return sortedLogs(await readdir(this.#dir).catch(() => []))
   }
 
   /** Returns undefined if there is no manifest, which opening the database reports unless it is new. */

@@ -88,6 +88,11 @@ export class SalvagingLevel implements StoreFiles {
     }
   }
 
+  async replaceLostLog(): Promise<void> {
+    await this.reopened
+    if (await this.#files.mayHaveLostLog()) await this.#replaceDamagedLogs(false)
+  }
+
   /** Rejects with STORE_CORRUPT if damage remains. The database is open again even then. */
   salvage(): Promise<void> {
     if (this.#isClosed) return Promise.reject(new Error('the store is closed'))
