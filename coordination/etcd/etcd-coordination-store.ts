@@ -1,5 +1,5 @@
 import type { IRangeRequest } from 'etcd3'
-import { errorMessage, GrapevineError } from '../../core/errors.ts'
+import { GrapevineError } from '../../core/errors.ts'
 import type { BasePorts } from '../../core/ports/base-ports.ts'
 import type {
   CoordinationEntry,
@@ -15,7 +15,6 @@ import { StoreRefusal } from '../store/store-refusal.ts'
 import { transactionFault } from '../store/transaction-rules.ts'
 import type { EtcdAccess } from './etcd-access.ts'
 import { EtcdCalls, type Call } from './etcd-calls.ts'
-import type { EtcdClient } from './etcd-client.ts'
 import { EtcdEndpoints } from './etcd-endpoints.ts'
 import { etcdFault, NEEDS_OPERATOR, type EtcdFault } from './etcd-faults.ts'
 import { toEntry } from './etcd-messages.ts'
@@ -24,6 +23,7 @@ import { faultsOfVersion, isSupportedVersion } from './etcd-versions.ts'
 import { BrokenWatches } from './broken-watches.ts'
 import { EtcdWatch } from './etcd-watch.ts'
 import { ExportedQuota, exportedQuota } from './exported-quota.ts'
+import { LeaseRenewals } from './lease-renewals.ts'
 import { LeaseThread } from './lease-thread.ts'
 import { OneCluster } from './one-cluster.ts'
 import { readRange } from './read-range.ts'
@@ -76,6 +76,7 @@ export class EtcdCoordinationStore implements CoordinationStore {
   readonly #endpoints: EtcdEndpoints
   readonly #cluster: OneCluster
   readonly #calls: EtcdCalls
+  readonly #renewals: LeaseRenewals
   readonly #watches = new Set<EtcdWatch>()
   readonly #broken: BrokenWatches
   readonly #quota: ExportedQuota
@@ -112,6 +113,7 @@ export class EtcdCoordinationStore implements CoordinationStore {
       options.clock,
     )
     this.#calls = new EtcdCalls(this.#endpoints, this.#cluster, this.#timeoutMs, options)
+    this.#renewals = new LeaseRenewals(options.clock)
     const target = (): EtcdTarget | undefined => {
       const { current } = this.#endpoints
       return this.#cluster.isAdmitted(current) ? current.target : undefined
@@ -161,7 +163,7 @@ export class EtcdCoordinationStore implements CoordinationStore {
   }
 
   keepAlive(leaseId: string): Promise<'alive' | 'expired'> {
-    return this.#repeat((client, options) => keepAliveOnce(client, leaseId, options))
+    return this.#repeat((client, { deadline }) => this.#renewals.renew(client, leaseId, deadline))
   }
 
   async revokeLease(leaseId: string): Promise<void> {
@@ -286,6 +288,7 @@ export class EtcdCoordinationStore implements CoordinationStore {
 
   async #close(): Promise<void> {
     for (const watch of this.#watches) watch.close()
+    this.#renewals.close()
     await Promise.all([this.#calls.close(), this.leaseStandby.close()])
     this.#endpoints.close()
   }
@@ -305,28 +308,6 @@ export class EtcdCoordinationStore implements CoordinationStore {
 }
 
 /** Sends one keepalive on its own stream, so that the caller knows when it was sent. */
-async function keepAliveOnce(
-  client: EtcdClient,
-  leaseId: string,
-  options: { readonly deadline: number },
-): Promise<'alive' | 'expired'> {
-  const stream = await client.leaseClient.leaseKeepAlive(options)
-  try {
-    return await new Promise((resolve, reject) => {
-      stream.on('data', ({ TTL }) => resolve(Number(TTL) > 0 ? 'alive' : 'expired'))
-      stream.on('error', reject)
-      stream.on('end', () => reject(new Error('etcd ended the keepalive stream')))
-      stream.write({ ID: leaseId })
-    })
-  } catch (error) {
-    if (errorMessage(error).includes('requested lease not found')) return 'expired'
-    throw error
-  } finally {
-    // Not `cancel`: cancelling a writable stream makes etcd3 close all the client's channels.
-    stream.end()
-  }
-}
-
 function unavailable(fault: EtcdFault): GrapevineError {
   if (fault.kind === 'refused') return new StoreRefusal(`etcd refused: ${fault.reason}`, fault.isStanding)
   return new GrapevineError('COORDINATION_UNAVAILABLE', `etcd is unavailable: ${fault.reason}`)

@@ -184,6 +184,25 @@ describe('EtcdCoordinationStore on a real etcd', function () {
     await store.close()
   })
 
+  it('renews a lease on one stream, and replaces that stream after a timeout', async () => {
+    const streamCount = async (): Promise<number> => {
+      const metrics = await (await fetch(`${etcd.url}/metrics`)).text()
+      return Number(/^grpc_server_started_total{grpc_method="LeaseKeepAlive".* (\d+)$/m.exec(metrics)?.[1])
+    }
+    const store = await connect(2000)
+    const { leaseId } = await store.grantLease(60_000)
+    for (let i = 0; i < 2; i++) await store.keepAlive(leaseId)
+    const before = await streamCount()
+    for (let i = 0; i < 5; i++) assert.equal(await store.keepAlive(leaseId), 'alive')
+    assert.equal(await streamCount(), before)
+
+    await etcd.pause()
+    await assert.rejects(store.keepAlive(leaseId), /timed out/).finally(() => etcd.resume())
+    // The late response to that request must not answer the next ones.
+    for (let i = 0; i < 3; i++) assert.equal(await store.keepAlive('123'), 'expired')
+    await store.close()
+  })
+
   it('replaces its connection after a timeout only if etcd has not responded for a while', async () => {
     const proxy = await FaultProxy.start(Number(new URL(etcd.url).port))
     let nowMs = 0
@@ -258,7 +277,7 @@ describe('EtcdCoordinationStore on a real etcd', function () {
       })
       await new Promise(resolve => store.watch('/', { onReset: resolve, onEvents() {} }))
       const { leaseId } = await store.grantLease(5000)
-      await store.keepAlive(leaseId)
+      for (let i = 0; i < 3; i++) await store.keepAlive(leaseId)
       await store.close()
       console.log('closed')
     `
