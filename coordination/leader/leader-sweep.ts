@@ -1,7 +1,7 @@
 /**
  * Scans the session records bucket by bucket: expires dead incarnations' sessions and counts all sessions.
  *
- * Only one bucket is in memory. Each bucket's next due time is kept, so after the full pass that follows a death, a bucket is
+ * Only one bucket is in memory, or several small ones. Each bucket's next due time is kept, so after the full pass that follows a death, a bucket is
  * reread only for counting or when work may be due. Invariant: the leader never ends a session before its owner's recorded death plus
  * its expiry interval, or plus the member horizon if its node has left permanently, except through `EarlyExpiry`. A persistent session
  * is left to a newer live incarnation of its node, which is assumed to have it on disk (if it does not, the record stays); a session with
@@ -39,7 +39,11 @@ interface DeadSession {
 const CENSUS_INTERVAL_MS = 10 * 60_000
 /** While no node dies, the interval grows with the records, so that counting reads at most 500 of them per second on average. */
 const CENSUS_INTERVAL_PER_RECORD_MS = 2
-/** Fixed part of the pause after each bucket, unless `RECOVERY_PAUSE_MS` applies. */
+/** A request costs as much as hundreds of records, so a census reads several buckets at once if they should hold at most this many. */
+const RECORDS_PER_READ_MAX = 500
+/** That estimate needs this many counted buckets. */
+const SAMPLE_BUCKETS_MIN = 10
+/** Fixed part of the pause after each read, unless `RECOVERY_PAUSE_MS` applies. */
 const PAUSE_MS = 1
 /** Pause per record of a bucket with work due: at most 100,000 records (25 MB) per second, so 10 million take at least 100 s. */
 const PAUSE_PER_RECORD_MS = 0.01
@@ -54,7 +58,11 @@ const RETRY_MS = 1000
 const RECOVERY_MS = 60_000
 
 function recordCountOf(census: Census | undefined): number {
-  return census?.sessionsOfNode.values().reduce((sum, count) => sum + count, 0) ?? 0
+  return census === undefined ? 0 : sumOf(census.sessionsOfNode)
+}
+
+function sumOf(counts: ReadonlyMap<string, number>): number {
+  return counts.values().reduce((sum, count) => sum + count, 0)
 }
 
 export class LeaderSweep {
@@ -117,28 +125,44 @@ export class LeaderSweep {
   }
 
   /**
-   * Processes the next due bucket, or the next bucket of the census, then pauses. Returns false if there is none.
-   * Throws like `LeaderTerm.write`; the bucket is then read again.
+   * Processes the next due bucket, or the next buckets of the census, then pauses. Returns false if there is none.
+   * Throws like `LeaderTerm.write`; the unfinished buckets are then read again.
    */
   async step(term: LeaderTerm): Promise<boolean> {
     const bucket = this.#nextBucket()
     if (bucket === undefined) return false
     const isDue = this.#isDue(bucket)
     const { store, keys } = this.#context
-    const { entries } = await term.read(store.range(keys.sessionsBucket(bucket)))
-    this.stats.bucketsRead++
+    const span = isDue ? 1 : this.#censusSpan()
+    const end = Math.min(SESSION_BUCKETS, bucket + span)
+    const { entries } = await term.read(store.range(keys.sessionsBuckets(bucket, span)))
+    this.stats.bucketsRead += end - bucket
     // Reset before processing, so that due times set meanwhile are not overwritten.
-    this.#dueAtMs[bucket] = Infinity
-    try {
-      await this.#processBucket(term, bucket, entries)
-    } catch (error) {
-      this.#wake(bucket, 0)
-      throw error
+    this.#dueAtMs.fill(Infinity, bucket, end)
+    for (let next = bucket; next < end; next++) {
+      const prefix = keys.sessionsBucket(next)
+      const own = entries.filter(({ key }) => key.startsWith(prefix))
+      try {
+        await this.#processBucket(term, next, own)
+      } catch (error) {
+        for (let unfinished = next; unfinished < end; unfinished++) this.#wake(unfinished, 0)
+        throw error
+      }
+      if (this.#toCount > 0 && next === this.#cursor) this.#count(own)
     }
-    if (this.#toCount > 0 && bucket === this.#cursor) this.#count(entries)
     const pauseMs = isDue || this.#postponed.size === 0 ? PAUSE_MS : RECOVERY_PAUSE_MS
     await term.pause(pauseMs + entries.length * (isDue ? PAUSE_PER_RECORD_MS : CENSUS_PAUSE_PER_RECORD_MS))
     return true
+  }
+
+  /** Returns how many buckets the census reads next. */
+  #censusSpan(): number {
+    const counted = SESSION_BUCKETS - this.#toCount
+    if (counted < SAMPLE_BUCKETS_MIN) return 1
+    const recordsPerBucket = sumOf(this.#counting.nodes) / counted
+    const fits = (span: number): boolean =>
+      this.#cursor % span === 0 && span <= this.#toCount && span * recordsPerBucket <= RECORDS_PER_READ_MAX
+    return [100, 10].find(fits) ?? 1
   }
 
   /** True if the node is live again, or if this incarnation or a later one was drained. */

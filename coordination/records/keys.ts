@@ -87,6 +87,9 @@ export function coordinationKeys(cluster: string) {
 
     /** Prefix of the session records in one bucket (0 to SESSION_BUCKETS - 1). The client id follows. */
     sessionsBucket: (bucket: number): string => `${keys.sessions}${String(bucket).padStart(4, '0')}/`,
+    /** Common prefix of `count` buckets: 1, 10 or 100. `first` must be a multiple of `count`. */
+    sessionsBuckets: (first: number, count: number): string =>
+      keys.sessionsBucket(first).slice(0, -String(count).length),
 
     /** Key that marks a session as taken from a dead incarnation, or as expired by the leader. */
     lost: (nodeId: NodeId, incarnation: Incarnation, clientId: ClientId): string =>

@@ -410,6 +410,25 @@ describe('LeaderDuties', () => {
       })
     }
 
+    it('counts each session of a small cluster once, with few requests', async () => {
+      const [a] = (await cluster.start('a')) as [SimLeader]
+      for (let index = 0; index < 300; index++) await cluster.own(a, `client-${index}`)
+      const nextCensus = async (): Promise<void> => {
+        const previousMs = a.duties.census?.countedAtMs
+        while (a.duties.census?.countedAtMs === previousMs) await cluster.clock.advance(1000)
+      }
+      await nextCensus()
+      let requests = 0
+      const range = a.store.range.bind(a.store)
+      a.store.range = prefix => {
+        if (prefix.startsWith(cluster.keys.sessions)) requests++
+        return range(prefix)
+      }
+      await nextCensus()
+      assert.deepEqual(a.duties.census?.sessionsOfNode, new Map([['a', 300]]))
+      assert.ok(requests < 100, `${requests} requests`)
+    })
+
     it('postpones the scan again if the node restarts twice within a minute', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
       await cluster.own(b, 'clean')
