@@ -16,7 +16,7 @@ import { LeaderTerm } from './leader-term.ts'
 import { LeaderWills } from './leader-wills.ts'
 import type { LeaderContext } from './leader-context.ts'
 
-/** Poll interval when nothing is due. */
+/** Poll interval when nothing is due. Polls are at multiples of it, when a real clock wakes the process anyway. */
 const IDLE_MS = 250
 
 export class LeaderDuties {
@@ -82,7 +82,8 @@ export class LeaderDuties {
     })
     void term.repeat(
       async () => {
-        if (!(await this.#step(term))) await term.pause(IDLE_MS)
+        if (!(await this.#step(term)))
+          await term.pause(Math.max(1, IDLE_MS - (this.#context.clock.now() % IDLE_MS)))
       },
       reason =>
         this.#context.logger.debug('a leader task is waiting for the coordination store', {

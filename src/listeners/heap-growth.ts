@@ -34,6 +34,8 @@ export class HeapGrowth {
   extraPercent = 0
   readonly #heap: Heap
   #normalPercent: number
+  /** The latest setting. Repeating it would make V8 parse and hash all its flags again. */
+  #percent: number | undefined
   #pauseShare = 0
   #pausedAtMs = 0
   #costlyUntilMs = -Infinity
@@ -47,7 +49,7 @@ export class HeapGrowth {
   constructor(heap: Heap) {
     this.#heap = heap
     this.#normalPercent = normalPercent(heap.size().usedBytes)
-    heap.setGrowth(this.#normalPercent)
+    this.#setGrowth(this.#normalPercent)
   }
 
   /** Minor pauses count too. They grow with the bytes that are promoted, and so announce a major collection in time. */
@@ -77,7 +79,12 @@ export class HeapGrowth {
     this.#isEnlarged ||= this.#heap.size().usedBytes > this.#normalLimitBytes
     const sparePercent = nowMs < this.#costlyUntilMs ? this.#sparePercent(nowMs) : 0
     this.extraPercent = Math.max(0, sparePercent - this.#normalPercent)
-    this.#heap.setGrowth(this.#normalPercent + this.extraPercent)
+    this.#setGrowth(this.#normalPercent + this.extraPercent)
+  }
+
+  #setGrowth(percent: number): void {
+    if (percent !== this.#percent) this.#heap.setGrowth(percent)
+    this.#percent = percent
   }
 
   #sparePercent(nowMs: number): number {

@@ -69,7 +69,11 @@ export class SpaceReclaimer {
   }
 
   #schedule(): void {
-    if (!this.#isStopped) this.#timer = this.#ports.clock.schedule(STEP_INTERVAL_MS, () => void this.#run())
+    if (this.#isStopped) return
+    const { clock } = this.#ports
+    // At a multiple of the interval, so that all stores and the clock's periodic tasks share one wake-up.
+    const dueMs = (Math.round(clock.now() / STEP_INTERVAL_MS) + 1) * STEP_INTERVAL_MS
+    this.#timer = clock.schedule(dueMs - clock.now(), () => void this.#run())
   }
 
   async #run(): Promise<void> {
