@@ -51,8 +51,7 @@ export class FilterTable<V extends object> {
 
   /** Appends the values of all filters that match the topic. Returns false if it stopped after `visitsMax` trie nodes. */
   match(topic: string, into: V[], visitsMax = Infinity): boolean {
-    // V8 interns the key of a lookup, even in an empty map.
-    const exact = this.#exact.size === 0 ? undefined : this.#exact.get(topic)
+    const exact = this.#exact.get(topic)
     if (exact !== undefined) into.push(exact)
     return this.#wildcards.match(topic, into, visitsMax)
   }

@@ -1,11 +1,8 @@
-import { CacheGate } from '../../core/collections/cache-gate.ts'
 import { TopicHasher } from '../../core/interest-hash.ts'
 import { limits } from '../../core/limits.ts'
 
 /** Number of sets in `#seen`, each with two hashes. It is twice the cache's entry limit, so that few topics evict each other. */
 const SEEN_PAIRS = 2 * limits.topicCacheEntriesMax
-/** A result of this size is costly enough to justify lookups that mostly miss. */
-const LARGE_ANSWER_MIN = 16
 
 /**
  * Caches match results by topic. It is bounded by entry count, total result size and topic length, and is cleared when
@@ -15,26 +12,16 @@ const LARGE_ANSWER_MIN = 16
 export class MatchCache<T> {
   readonly #answers = new Map<string, readonly T[]>()
   #heldItems = 0
-  readonly #gate = new CacheGate()
-  /** True if the latest `get` did not consult the cache. */
-  #isBypassed = false
   readonly #hasher = new TopicHasher('')
   /** Hashes of recently seen topics, in two-way sets with the newer one first. */
   readonly #seen = new Int32Array(2 * SEEN_PAIRS)
 
   get(topic: string): readonly T[] | undefined {
-    this.#isBypassed = !this.#gate.admits()
-    const answer = this.#isBypassed ? undefined : this.#answers.get(topic)
-    if (answer === undefined) return undefined
-    if (answer.length >= LARGE_ANSWER_MIN) this.#gate.open()
-    else this.#gate.onHit()
-    return answer
+    return this.#answers.get(topic)
   }
 
-  /** Call after `get` has returned undefined for the topic. */
   set(topic: string, answer: readonly T[]): void {
-    if (answer.length >= LARGE_ANSWER_MIN) this.#gate.open()
-    if (this.#isBypassed || topic.length > limits.cachedTopicLengthMax || !this.#isSeen(topic)) return
+    if (topic.length > limits.cachedTopicLengthMax || !this.#isSeen(topic)) return
     if (this.#answers.size >= limits.topicCacheEntriesMax || this.#heldItems >= limits.topicCacheItemsMax)
       this.clear()
     this.#answers.set(topic, answer)

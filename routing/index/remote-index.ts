@@ -6,7 +6,6 @@
  * negatives; a cached result is used only while `AnswerStamps` is unchanged; a match visits at most `limits.wildcardVisitsMax` nodes of the
  * pattern trie.
  */
-import { CacheGate } from '../../core/collections/cache-gate.ts'
 import { filterOfShape, shapeOf } from '../../core/filter-shape.ts'
 import type { NodeId } from '../../core/ids.ts'
 import { TopicHasher } from '../../core/interest-hash.ts'
@@ -69,7 +68,6 @@ export class HashedRemoteIndex implements RemoteIndex {
   readonly #stamps: AnswerStamps = { exact: 0, others: 0 }
   /** A direct-mapped cache of match results, by topic hash. */
   readonly #answers = new Array<Answer | undefined>(limits.topicCacheEntriesMax).fill(undefined)
-  readonly #gate = new CacheGate()
   /** For each slot of `#answers`, the low word of the topic hash last looked up there. */
   readonly #lows = new Int32Array(limits.topicCacheEntriesMax)
   readonly #highs = new Int32Array(limits.topicCacheEntriesMax)
@@ -171,13 +169,11 @@ export class HashedRemoteIndex implements RemoteIndex {
     const hasher = this.#hasher
     hasher.hash(topic)
     const { low, high } = hasher
-    if (!this.#gate.admits()) return this.#fill(this.#uncached, topic, low, high)
     const at = slotOf(low)
     if (this.#lows[at] === low && this.#highs[at] === high) {
       const remembered = this.#answers[at]
       if (remembered === undefined) return this.#remember(at, topic, low, high)
       if (remembered.topic === topic) {
-        this.#gate.onHit()
         this.#latest = remembered
         return this.#refresh(remembered)
       }

@@ -5,7 +5,6 @@
  * The cache is direct-mapped. A topic is cached only when its slot sees the same hash twice in a row, so when topics outnumber the slots,
  * most strings stay short-lived and cheap to collect. Invariant: an entry matches only its exact bytes.
  */
-import { CacheGate } from '../../../core/collections/cache-gate.ts'
 import { limits } from '../../../core/limits.ts'
 import { topicNameFault, type TopicFault } from '../../../core/topic.ts'
 import { decodeUtf8, isMqttString } from './utf8.ts'
@@ -31,7 +30,6 @@ export class TopicTable {
   readonly #slots = new Int32Array(2 * limits.decodedTopicsMax)
   /** The slot of the latest lookup, which is tried before hashing. */
   #latest = 0
-  readonly #gate = new CacheGate()
   readonly #levelsMax: number
 
   constructor(levelsMax: number) {
@@ -45,16 +43,12 @@ export class TopicTable {
     this.fault = undefined
     this.hasControlCharacter = false
     if (this.#holds(this.#latest, bytes, start, length)) return this.#topics[this.#latest]
-    if (!this.#gate.admits()) return this.#decode(bytes, start, end)
     let hash = FNV_OFFSET | 0
     for (let i = start; i < end; i++) hash = Math.imul(hash ^ (bytes[i] as number), FNV_PRIME)
     const slot = (this.#latest = (hash ^ (hash >>> 15)) & (this.#topics.length - 1))
     const isRepeated = this.#slots[2 * slot + 1] === hash
     this.#slots[2 * slot + 1] = hash
-    if (this.#holds(slot, bytes, start, length)) {
-      this.#gate.onHit()
-      return this.#topics[slot]
-    }
+    if (this.#holds(slot, bytes, start, length)) return this.#topics[slot]
     const topic = this.#decode(bytes, start, end)
     if (isRepeated && topic !== undefined) this.#rememberIfValid(slot, topic, bytes.subarray(start, end))
     return topic
