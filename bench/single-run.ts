@@ -36,13 +36,17 @@ export async function singleRun(options: SingleRunOptions): Promise<RunReport> {
     ...variant,
   }
   return await withBroker(peer, start, (broker, certFile) =>
-    scoped({ broker, brokerName: options.peer.name, timing, cores, signal, progress }, async scope => {
-      const load = startLoad(scope)
-      const watch = watchOthers()
-      const address = certFile === undefined ? { port: broker.port } : { port: broker.tlsPort ?? 0, certFile }
-      const target = { ...address, version, pid: broker.pid }
-      return { ...(await scenario.measure({ ...scope, load, target })), otherCores: watch() }
-    }),
+    scoped(
+      { broker, brokerName: options.peer.name, variant, timing, cores, signal, progress },
+      async scope => {
+        const load = startLoad(scope)
+        const watch = watchOthers()
+        const address =
+          certFile === undefined ? { port: broker.port } : { port: broker.tlsPort ?? 0, certFile }
+        const target = { ...address, version, pid: broker.pid }
+        return { ...(await scenario.measure({ ...scope, load, target })), otherCores: watch() }
+      },
+    ),
   )
 }
 

@@ -5,10 +5,12 @@ import type { LatencySummary } from '../load/latency-recorder.ts'
 export interface DeviceSpec {
   /**
    * `pairs`: each device publishes to a subscriber of its own. `fan-in`: the devices publish to one shared subscription. `broadcast`: one
-   * publisher sends to all devices. `keep-alive`: the devices send only PINGREQ.
+   * publisher sends to all devices. `keep-alive`: the devices send only PINGREQ. `neighbours`: each device publishes to the next one.
    */
-  shape: 'pairs' | 'fan-in' | 'broadcast' | 'keep-alive'
+  shape: 'pairs' | 'fan-in' | 'broadcast' | 'keep-alive' | 'neighbours'
   devices: number
+  /** For `neighbours`: the number of the first device, if several load processes share a broker. Default: 0. */
+  firstDevice?: number
   /** For `pairs`: the devices share this many subscribers, each with a topic of its own. Default: one per device. */
   subscribers?: number
   qos: 0 | 1 | 2

@@ -19,6 +19,13 @@ import { BrokerFault, LoadConnection, type LoadConnectionOptions } from '../load
 import { acknowledgementHead, disconnectPacket, pingreqPacket } from '../load/mqtt-packets.ts'
 import { stampedPublish } from '../load/publish-batch.ts'
 import { Subscriber } from '../load/subscriber.ts'
+import {
+  CONCURRENT_NEIGHBOUR_CONNECTS,
+  NEIGHBOUR_PAYLOAD_BYTES,
+  neighbourFilters,
+  neighbourOptions,
+  neighbourTopic,
+} from './neighbour.ts'
 
 /** At saturation, messages are sent while fewer deliveries than this are in flight. A broadcast keeps at least two messages in flight. */
 const window = 1000
@@ -92,16 +99,17 @@ export class Devices {
     traffic: Traffic,
     { warmupMs, measureMs }: LoadTiming,
     stop?: AbortSignal,
-  ): Promise<RateResult> {
+  ): Promise<RateResult & { sent: number }> {
     this.#traffic = traffic
     const lostBefore = this.#writtenOff
     await this.#sendAtRate(warmupMs)
+    const sentBefore = this.#sent
     this.#latency.reset()
     this.#latency.measure(performance.now(), Infinity)
     const phase = await this.#measure(() => this.#sendAtRate(measureMs, stop))
     await this.#drain()
     const { p50Ms, p99Ms } = this.#latency.summary()
-    return { ...phase, p50Ms, p99Ms, lost: this.#writtenOff - lostBefore }
+    return { ...phase, p50Ms, p99Ms, lost: this.#writtenOff - lostBefore, sent: this.#sent - sentBefore }
   }
 
   /** Returns the broker's CPU time in µs per connect of a sender. The subscribers connect first, and warm up the broker. */
@@ -121,6 +129,17 @@ export class Devices {
     if (qos === 2) this.#senders.forEach(releaseOnPubrec)
     if (shape === 'keep-alive') this.#countPingResponses()
     return (1e6 * cpuSeconds) / senders
+  }
+
+  /** Replaces `connect` for the `neighbours` shape, in which the subscribers are also the senders. */
+  async connectNeighbours(): Promise<void> {
+    const { devices, firstDevice = 0, qos } = this.#spec
+    const connect = async (index: number) => {
+      const connection = await this.#openSubscriber(index, index, neighbourOptions(firstDevice + index))
+      await connection.subscribe(neighbourFilters(firstDevice + index), qos)
+      return connection
+    }
+    this.#senders = await forEachConcurrently(devices, connect, CONCURRENT_NEIGHBOUR_CONNECTS)
   }
 
   #countPingResponses(): void {
@@ -151,14 +170,18 @@ export class Devices {
     }
   }
 
-  #openSubscriber(index: number, node: number): Promise<LoadConnection> {
+  #openSubscriber(
+    index: number,
+    node: number,
+    overrides?: Partial<LoadConnectionOptions>,
+  ): Promise<LoadConnection> {
     const copies = this.#copies
     const ledger = {
       deliver: (_subscriber: number, _publisher: number, number: number) =>
         this.#ledger.deliver(0, 0, number * copies + (index % copies)),
     }
     // Attach the subscriber before CONNACK, because a resumed session's messages may arrive in the same read.
-    return LoadConnection.open(this.#optionsOf('sub', index, node), connection => {
+    return LoadConnection.open({ ...this.#optionsOf('sub', index, node), ...overrides }, connection => {
       new Subscriber({
         index,
         connection,
@@ -180,7 +203,7 @@ export class Devices {
 
   /** Sends the next message from the next sender. */
   #send(sentAt: number): void {
-    const { shape, topicsPerDevice, devices } = this.#spec
+    const { shape, topicsPerDevice, devices, firstDevice = 0 } = this.#spec
     const { qos, subscribers = devices } = this.#traffic
     const number = this.#sent++
     const device = number % this.#senders.length
@@ -191,8 +214,12 @@ export class Devices {
       connection.write(pingreqPacket)
       return
     }
-    const topic = `${this.#prefixOf(device % subscribers)}/${round % topicsPerDevice}`
-    const options = { version: this.#target.version, topic, qos, payloadBytes: devicePayloadBytes }
+    const isNeighbour = shape === 'neighbours'
+    const topic = isNeighbour
+      ? neighbourTopic(firstDevice + ((device + 1) % devices))
+      : `${this.#prefixOf(device % subscribers)}/${round % topicsPerDevice}`
+    const payloadBytes = isNeighbour ? NEIGHBOUR_PAYLOAD_BYTES : devicePayloadBytes
+    const options = { version: this.#target.version, topic, qos, payloadBytes }
     connection.write(stampedPublish(options, round, number, sentAt))
   }
 

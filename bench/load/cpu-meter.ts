@@ -36,6 +36,15 @@ function nanosecondsOf(pid: number): number {
   return sum
 }
 
+/** Like `cpuSecondsOf`, but without the descendants. */
+export function processCpuSecondsOf(pid: number): number {
+  try {
+    return nanosecondsOf(pid) / 1e9
+  } catch {
+    return statSeconds(pid, utimeField)
+  }
+}
+
 /** Returns the CPU seconds used by a process's main thread, or NaN without scheduler statistics. */
 export function mainThreadSecondsOf(pid: number): number {
   try {
@@ -90,21 +99,30 @@ export function ownCpuSeconds(): number {
 
 /** Resident set size of a process, or NaN without /proc. */
 export function rssKiB(pid: number): number {
-  return statusKiB(pid, 'VmRSS')
+  return memoryKiB(pid, 'status', 'VmRSS')
 }
 
 /** Resident memory of a process and its descendants, without mapped files such as LevelDB's tables. NaN without /proc. */
 export function anonymousKiB(pid: number): number {
+  return memoryWithDescendantsKiB(pid, 'status', 'RssAnon')
+}
+
+/** Proportional set size (PSS) of a process and its descendants, in which the pages that they share count once. NaN without /proc. */
+export function proportionalKiB(pid: number): number {
+  return memoryWithDescendantsKiB(pid, 'smaps_rollup', 'Pss')
+}
+
+function memoryWithDescendantsKiB(pid: number, file: string, field: string): number {
   try {
-    return [pid, ...childrenOf(pid)].reduce((sum, each) => sum + statusKiB(each, 'RssAnon'), 0)
+    return [pid, ...childrenOf(pid)].reduce((sum, each) => sum + memoryKiB(each, file, field), 0)
   } catch {
-    return statusKiB(pid, 'RssAnon')
+    return memoryKiB(pid, file, field)
   }
 }
 
-function statusKiB(pid: number, field: string): number {
+function memoryKiB(pid: number, file: string, field: string): number {
   try {
-    return parseInt(readFileSync(`/proc/${pid}/status`, 'utf8').split(`${field}:`)[1] ?? '')
+    return parseInt(readFileSync(`/proc/${pid}/${file}`, 'utf8').split(`${field}:`)[1] ?? '')
   } catch {
     return Number.NaN
   }

@@ -26,6 +26,8 @@ const api = {
   devices: (spec: DeviceSpec, target: DeviceTarget, timing: LoadTiming) =>
     new Devices(spec, target).run(timing),
   'devices-open': (spec: DeviceSpec, target: DeviceTarget) => (devices = new Devices(spec, target)).connect(),
+  'neighbours-open': (spec: DeviceSpec, target: DeviceTarget) =>
+    (devices = new Devices(spec, target)).connectNeighbours(),
   'devices-turn': (timing: LoadTiming) => devices.saturatedTurn(timing),
   'devices-rate': (traffic: Traffic, timing: LoadTiming) => devices.fixedRateTurn(traffic, timing),
   /** The traffic is measured until `devices-stop`, which also reports a failure. */

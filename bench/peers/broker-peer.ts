@@ -8,6 +8,8 @@ export interface VariantSettings {
   storageSync?: StorageSync
   /** `mqtt.tls.engine` */
   tlsEngine?: 'native' | 'node'
+  /** `node.workers` */
+  workers?: number
 }
 
 export interface StartOptions extends VariantSettings {

@@ -7,6 +7,7 @@ import { forwardScenarios } from '../mesh/forward-scenarios.ts'
 import { clusterScenarios } from '../devices/cluster-scenarios.ts'
 import { productionScenario } from '../devices/production-scenario.ts'
 import { tlsScenario } from '../devices/tls-scenario.ts'
+import { workerCountsScenario } from '../devices/worker-counts-scenario.ts'
 import { liveFleetScenarios } from '../live-fleet/live-fleet-scenarios.ts'
 import { spreadScenarios } from '../mesh/spread-scenarios.ts'
 import { reconnectScenarios } from '../scale/reconnect-scenarios.ts'
@@ -50,6 +51,7 @@ export const allScenarios: readonly Scenario[] = [
   ...receiptScenarios,
   ...userStoreScenarios,
   ...workerScenarios,
+  workerCountsScenario,
   ...queueScenarios,
   ...bridgeScenarios,
   ...sinkScenarios,

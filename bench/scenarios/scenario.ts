@@ -40,6 +40,8 @@ export interface RunContext extends Scope {
   broker: RunningBroker
   /** The `BrokerPeer.name` of the measured server. */
   brokerName: string
+  /** The settings of the measured variant, for a scenario with `startsBrokers`. */
+  variant: VariantSettings
   load: LoadGenerator
   target: LoadTarget
   timing: LoadTiming

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import { Devices } from '../../bench/devices/devices.ts'
 import { productionScenario } from '../../bench/devices/production-scenario.ts'
 import { tlsScenario } from '../../bench/devices/tls-scenario.ts'
+import { workerCountsScenario } from '../../bench/devices/worker-counts-scenario.ts'
 import { grapevine } from '../../bench/peers/grapevine.ts'
 import { withBroker } from '../../bench/single-run.ts'
 import { loadAddon } from '../../src/listeners/native/addon.ts'
@@ -32,6 +33,19 @@ describe('device workloads of the bench', function () {
       results.map(({ label }) => label),
       engines.map(engine => `grapevine, ${engine}`),
     )
+  })
+
+  it('measure a node with 1, 2 and 8 workers, and its primary alone', async () => {
+    const results = await measureOnce(
+      workerCountsScenario.flags?.apply({ devices: 120 }) ?? assert.fail(),
+      0.6,
+    )
+    assert.deepEqual(
+      results.map(({ label, median }) => [label, median['messages']]),
+      ['1 worker', '2 workers', '8 workers'].map(workers => [`grapevine, ${workers}`, 2]),
+    )
+    for (const { label, median } of results.slice(1))
+      assert((median['primaryConnectUs'] ?? NaN) < (median['connectUs'] ?? NaN), label)
   })
 
   it('keep the anonymous TLS listener on loopback', async () => {
