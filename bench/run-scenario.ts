@@ -105,6 +105,8 @@ function reasonToSkip(
   if (needs.tls === true && !hasOpenssl()) return 'needs openssl on PATH to create a certificate'
   if (role !== 'subject' && role !== 'peer') return undefined
   if (needs.tls === true && peer.hasTls !== true) return 'the bench does not configure TLS for this broker'
+  if (needs.webSocket === true && peer.hasWebSocket !== true)
+    return 'the bench does not configure WebSocket for this broker'
   if (!capabilities.protocolVersions.includes(needs.version ?? version))
     return 'the broker does not support this MQTT version'
   if (capabilities.qosMax < (needs.qos ?? 0)) return `the broker announces Maximum QoS ${capabilities.qosMax}`

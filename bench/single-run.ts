@@ -1,5 +1,6 @@
 import { totalCpuSecondsOf } from './load/cpu-meter.ts'
 import type { LoadTiming } from './load/flow-spec.ts'
+import type { SocketOptions } from './load/load-socket.ts'
 import type { ProtocolVersion } from './load/mqtt-packets.ts'
 import { startLoad } from './load-generator.ts'
 import { machineCpuSeconds } from './machine.ts'
@@ -33,6 +34,7 @@ export async function singleRun(options: SingleRunOptions): Promise<RunReport> {
     signal,
     tuneFor,
     isTls: scenario.needs?.tls === true && peer.hasTls === true,
+    isWebSocket: scenario.needs?.webSocket === true,
     ...variant,
   }
   return await withBroker(peer, start, (broker, certFile) =>
@@ -41,13 +43,17 @@ export async function singleRun(options: SingleRunOptions): Promise<RunReport> {
       async scope => {
         const load = startLoad(scope)
         const watch = watchOthers()
-        const address =
-          certFile === undefined ? { port: broker.port } : { port: broker.tlsPort ?? 0, certFile }
-        const target = { ...address, version, pid: broker.pid }
+        const target = { ...addressOf(broker, certFile, start.isWebSocket), version, pid: broker.pid }
         return { ...(await scenario.measure({ ...scope, load, target })), otherCores: watch() }
       },
     ),
   )
+}
+
+/** Returns the listener that the scenario's clients connect to. */
+function addressOf(broker: RunningBroker, certFile: string | undefined, isWebSocket: boolean): SocketOptions {
+  if (isWebSocket) return { port: broker.webSocketPort ?? 0, certFile, isWebSocket }
+  return certFile === undefined ? { port: broker.port } : { port: broker.tlsPort ?? 0, certFile }
 }
 
 /** Runs `use` against a fresh broker with a directory of its own. */

@@ -2,7 +2,7 @@ import { connectStormScenario } from '../scenarios/connect-storm-scenario.ts'
 import { type Metric, type Scenario, withFlags } from '../scenarios/scenario.ts'
 import { backends, type DeviceSpec } from './device-spec.ts'
 import { measureDevices } from './measure-devices.ts'
-import { memoryScenario } from './memory-scenario.ts'
+import { memoryScenario, webSocketMemoryScenarios } from './memory-scenario.ts'
 
 const devices = 5000
 const base: DeviceSpec = { shape: 'pairs', devices, qos: 0, topicsPerDevice: 1, ratePerSecond: 10_000 }
@@ -98,4 +98,9 @@ function overTls({ flags: _flags, ...scenario }: Scenario): Scenario {
 }
 
 /** Benchmarks of IoT fleet traffic: thousands of connections that each send or receive one small packet at a time. */
-export const deviceScenarios: readonly Scenario[] = [...overTcp, manyTopics, ...overTcp.map(overTls)]
+export const deviceScenarios: readonly Scenario[] = [
+  ...overTcp,
+  manyTopics,
+  ...overTcp.map(overTls),
+  ...webSocketMemoryScenarios,
+]

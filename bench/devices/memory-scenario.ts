@@ -1,11 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { anonymousKiB } from '../load/cpu-meter.ts'
-import { memorySettleMs } from '../scale/clients.ts'
-import type { Scenario } from '../scenarios/scenario.ts'
+import { ensure, memorySettleMs } from '../scale/clients.ts'
+import { type Scenario, withFlags } from '../scenarios/scenario.ts'
 
 /** Unlike `idle-memory`, forces no garbage collection, and includes the buffers that a client's traffic leaves allocated. */
 export function memoryScenario(clients: number): Scenario {
-  const baseline = clients / 5
+  const baseline = Math.floor(clients / 5)
   return {
     id: 'devices-memory',
     title: 'Memory of devices',
@@ -15,11 +15,14 @@ export function memoryScenario(clients: number): Scenario {
     against: 'brokers',
     needs: { version: 5 },
     openFiles: clients + 200,
-    async measure({ load, target, progress, signal }) {
+    async measure({ load, target, timing, progress, signal }) {
+      const settleMs = Math.min(10 * timing.measureMs, memorySettleMs)
       const kibWith = async (first: number, end: number) => {
         progress(`connecting ${end - first} clients`)
         await load.call('connect-active', target, first, end - first)
-        await sleep(memorySettleMs, undefined, { signal })
+        await sleep(settleMs, undefined, { signal })
+        const connected = await load.call('count-active')
+        ensure(connected === end, `only ${connected} of ${end} clients stayed connected`)
         return anonymousKiB(target.pid)
       }
       const before = await kibWith(0, baseline)
@@ -28,3 +31,21 @@ export function memoryScenario(clients: number): Scenario {
     },
   }
 }
+
+function overWebSocket(isTls: boolean): Scenario {
+  const transport = isTls ? 'WebSocket with TLS' : 'WebSocket'
+  return withFlags({ devices: 10_000 }, ({ devices }) => {
+    const scenario = memoryScenario(devices)
+    return {
+      ...scenario,
+      id: `${scenario.id}-${isTls ? 'wss' : 'ws'}`,
+      title: `${scenario.title}, ${transport}`,
+      description: `${scenario.description}; over ${transport}`,
+      group: 'devices-websocket',
+      tuneFor: 'latency',
+      needs: { ...scenario.needs, webSocket: true, ...(isTls && { tls: true }) },
+    }
+  })
+}
+
+export const webSocketMemoryScenarios: readonly Scenario[] = [overWebSocket(false), overWebSocket(true)]

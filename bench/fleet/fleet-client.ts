@@ -1,6 +1,6 @@
-import type { Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
 import { generate, parser, type Packet } from 'mqtt-packet'
-import { openSocket, type SocketOptions } from '../load/load-socket.ts'
+import { openStream, type SocketOptions } from '../load/load-socket.ts'
 
 const V5 = { protocolVersion: 5 } as const
 const SESSION_EXPIRY_SECONDS = 86_400
@@ -20,14 +20,13 @@ export class FleetClient {
   /** By default, keeps the payload for `receive`. */
   onMessage = (_topic: string, payload: string): void => this.#payloads.put(payload)
   readonly closed: Promise<unknown>
-  readonly #socket: Socket
+  readonly #socket: Duplex
   readonly #responses = new Mailbox<Packet>()
   readonly #payloads = new Mailbox<string>()
 
   private constructor(options: SocketOptions) {
     const packets = parser(V5)
-    this.#socket = openSocket(options)
-      .setNoDelay()
+    this.#socket = openStream(options)
       .on('data', (chunk: Buffer) => packets.parse(chunk))
       .on('error', () => undefined) // `close` follows
       .on('close', () => [this.#responses, this.#payloads].forEach(mailbox => mailbox.close()))
@@ -62,6 +61,11 @@ export class FleetClient {
     const subscriptions = filters.map(topic => ({ topic, qos }))
     const suback = await this.#request({ cmd: 'subscribe', messageId: 1, subscriptions })
     return suback?.cmd === 'suback' && suback.granted.every(code => code === qos)
+  }
+
+  async unsubscribe(filter: string): Promise<boolean> {
+    const unsuback = await this.#request({ cmd: 'unsubscribe', messageId: 1, unsubscriptions: [filter] })
+    return unsuback?.cmd === 'unsuback' && unsuback.granted.every(code => code === 0)
   }
 
   /** Resolves with true once the broker has acknowledged the message. */

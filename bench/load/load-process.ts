@@ -4,6 +4,7 @@
  */
 import { constants, setPriority } from 'node:os'
 import type { DeviceSpec, DeviceTarget, RateResult, Traffic } from '../devices/device-spec.ts'
+import type { FleetClient } from '../fleet/fleet-client.ts'
 import { serve } from '../helper-process.ts'
 import { connectActiveDevices } from '../scale/clients.ts'
 import { runBacklog } from './backlog.ts'
@@ -20,6 +21,7 @@ let devices: Devices
 let turn: { stop: AbortController; result: Promise<RateResult> }
 let running: { flow: Flow; result: Promise<FlowResult> }
 let idle = new IdleClients()
+let active: FleetClient[] = []
 let spread: Spread | undefined
 
 const api = {
@@ -40,7 +42,10 @@ const api = {
     turn.stop.abort()
     return turn.result
   },
-  'connect-active': connectActiveDevices,
+  'connect-active': async (...args: Parameters<typeof connectActiveDevices>) => {
+    active = active.concat(await connectActiveDevices(...args))
+  },
+  'count-active': () => active.filter(client => client.isOpen).length,
   'lower-priority': () => setPriority(constants.priority.PRIORITY_LOW),
   /** Resolves after the warm-up. The flow is then measured until `flow-stop`. */
   'flow-start': (spec: FlowSpec, target: LoadTarget, warmupMs: number) =>

@@ -1,6 +1,8 @@
 import { readFileSync } from 'node:fs'
 import { connect, type OnReadOpts, type Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
 import { connect as connectTls, createSecureContext, type SecureContext } from 'node:tls'
+import { createWebSocketStream, WebSocket } from 'ws'
 
 export interface SocketOptions {
   port: number
@@ -12,6 +14,8 @@ export interface SocketOptions {
   keyExchange?: 'X25519' | 'P-384' | undefined
   /** The client's own loopback address. */
   localAddress?: string
+  /** True if `port` is a WebSocket port. Only `openStream` supports it. */
+  isWebSocket?: boolean
 }
 
 /** TLS contexts are cached, so that connections do not each spend CPU time on creating one. */
@@ -29,6 +33,18 @@ export function openSocket(
     contexts.get(key) ?? createSecureContext({ ca: readFileSync(certFile), ecdhCurve: keyExchange })
   contexts.set(key, secureContext)
   return connectTls({ ...options, secureContext })
+}
+
+/** Opens a stream for MQTT packets: a socket, or a WebSocket on that socket. */
+export function openStream(options: SocketOptions): Duplex {
+  const createConnection = () => openSocket(options).setNoDelay()
+  if (options.isWebSocket !== true) return createConnection()
+  const url = `ws://127.0.0.1:${options.port}/mqtt`
+  const webSocket = new WebSocket(url, 'mqtt', { createConnection, perMessageDeflate: false })
+  const stream = createWebSocketStream(webSocket)
+  // Unlike a socket, the stream would stay half open.
+  webSocket.once('close', () => stream.destroy())
+  return stream
 }
 
 /** Each device has its own loopback address, because a node chooses the worker of a TLS client by its address. */

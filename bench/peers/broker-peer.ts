@@ -23,6 +23,8 @@ export interface StartOptions extends VariantSettings {
   tuneFor: 'throughput' | 'latency'
   /** If set, a broker whose `hasTls` is true also opens a TLS listener with this certificate. */
   certificate?: Certificate | undefined
+  /** If true, a broker whose `hasWebSocket` is true also opens a WebSocket listener, which uses TLS if `certificate` is set. */
+  isWebSocket?: boolean
 }
 
 export interface RunningBroker {
@@ -31,6 +33,8 @@ export interface RunningBroker {
   readonly port: number
   /** The TLS listener's port; usable only if the broker was started with a certificate. */
   readonly tlsPort?: number
+  /** The WebSocket listener's port; usable only if the broker was started with `isWebSocket`. */
+  readonly webSocketPort?: number
   /** Requests a garbage collection so that memory can be compared. Does nothing except for Node.js brokers. */
   collectGarbage(): void
   /** Returns the exit status, if the broker has exited, and the tail of its output. Empty if there is neither. */
@@ -48,6 +52,8 @@ export interface BrokerPeer {
   readonly settings: string
   /** True if `start` supports `certificate`. */
   readonly hasTls?: true
+  /** True if `start` supports `isWebSocket`. */
+  readonly hasWebSocket?: true
   /** Starts a fresh broker and resolves once it accepts clients. Throws `BrokerStartError`. */
   start(options: StartOptions): Promise<RunningBroker>
 }

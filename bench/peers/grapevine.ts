@@ -14,6 +14,7 @@ export const grapevine: BrokerPeer = {
   name: 'grapevine',
   settings: 'grapevine start, embedded coordination, 1000 in flight, log level warn; otherwise the defaults',
   hasTls: true,
+  hasWebSocket: true,
 
   check: () => ({ version: packageVersion() }),
 
@@ -32,7 +33,7 @@ export const grapevine: BrokerPeer = {
 
 export interface NodeStart
   extends
-    Pick<StartOptions, 'core' | 'directory' | 'signal' | 'certificate' | 'tlsEngine'>,
+    Pick<StartOptions, 'core' | 'directory' | 'signal' | 'certificate' | 'tlsEngine' | 'isWebSocket'>,
     Pick<LaunchOptions, 'startTimeoutMs' | 'onOutput' | 'env'> {
   id: string
   workers?: number
@@ -52,7 +53,7 @@ export interface StartedNode extends RunningBroker {
 /** Starts a node as an operator would. Throws `BrokerStartError`. */
 export async function startNode(options: NodeStart): Promise<StartedNode> {
   const { id, directory, workers, dedicatedIndexWorker, certificate } = options
-  const [port = 0, adminPort = 0, tlsPort = 0] = await freePorts(3)
+  const [port = 0, adminPort = 0, tlsPort = 0, webSocketPort = 0] = await freePorts(4)
   const file = join(directory, `${id}.yaml`)
   const configuration = {
     node: { id, cluster: 'bench', dataDir: join(directory, id), workers, dedicatedIndexWorker },
@@ -61,6 +62,9 @@ export async function startNode(options: NodeStart): Promise<StartedNode> {
       port,
       ...(certificate && {
         tls: { host: '127.0.0.1', port: tlsPort, engine: options.tlsEngine, ...certificate },
+      }),
+      ...(options.isWebSocket === true && {
+        [certificate ? 'wss' : 'ws']: { host: '127.0.0.1', port: webSocketPort },
       }),
       ...options.mqtt,
     },
@@ -83,6 +87,7 @@ export async function startNode(options: NodeStart): Promise<StartedNode> {
   return {
     ...broker,
     tlsPort,
+    webSocketPort,
     adminUrl: `http://127.0.0.1:${adminPort}`,
     dataDir: configuration.node.dataDir,
   }

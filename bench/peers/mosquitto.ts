@@ -15,6 +15,7 @@ export const mosquitto: BrokerPeer = {
   settings:
     'persistence off, no queue limit, 1000 in flight, set_tcp_nodelay in latency scenarios; otherwise as shipped',
   hasTls: true,
+  hasWebSocket: true,
 
   check() {
     // `mosquitto -h` prints the version but exits with 3, so the exit status is ignored.
@@ -29,21 +30,23 @@ export const mosquitto: BrokerPeer = {
 
 /** Starts Mosquitto with `moreLines` appended to the generated configuration file. */
 export async function startMosquitto(
-  { core, directory, signal, tuneFor, certificate }: StartOptions,
+  { core, directory, signal, tuneFor, certificate, isWebSocket = false }: StartOptions,
   moreLines: readonly string[] = [],
 ): Promise<RunningBroker> {
-  const [port = 0, tlsPort = 0] = await freePorts(2)
+  const [port = 0, tlsPort = 0, webSocketPort = 0] = await freePorts(3)
   const file = join(directory, `mosquitto-${port}.conf`)
+  const tls =
+    certificate === undefined ? [] : [`certfile ${certificate.certFile}`, `keyfile ${certificate.keyFile}`]
+  const webSocket = [
+    `listener ${webSocketPort} 127.0.0.1`,
+    'protocol websockets',
+    'socket_domain ipv4',
+    ...tls,
+  ]
   const lines = [
     // `user root`: when started by root, Mosquitto would otherwise switch to a user who cannot read the key.
-    ...(certificate === undefined
-      ? []
-      : [
-          'user root',
-          `listener ${tlsPort} 127.0.0.1`,
-          `certfile ${certificate.certFile}`,
-          `keyfile ${certificate.keyFile}`,
-        ]),
+    ...(certificate === undefined ? [] : ['user root', `listener ${tlsPort} 127.0.0.1`, ...tls]),
+    ...(isWebSocket ? webSocket : []),
     `listener ${port} 127.0.0.1`,
     'allow_anonymous true',
     'persistence false',
@@ -56,5 +59,5 @@ export async function startMosquitto(
   ]
   writeFileSync(file, `${lines.join('\n')}\n`)
   const broker = await launch({ name: 'mosquitto', command, args: ['-c', file], core, port, signal })
-  return { ...broker, tlsPort }
+  return { ...broker, tlsPort, webSocketPort }
 }

@@ -26,15 +26,16 @@ export async function connectActiveDevices(
   target: SocketOptions,
   first: number,
   count: number,
-): Promise<void> {
-  await forEachConcurrently(count, i => connectActiveDevice(target, first + i))
+): Promise<FleetClient[]> {
+  return forEachConcurrently(count, i => connectActiveDevice(target, first + i))
 }
 
-async function connectActiveDevice(target: SocketOptions, device: number): Promise<void> {
+async function connectActiveDevice(target: SocketOptions, device: number): Promise<FleetClient> {
   const client = await connectClient(target, `device-${device}`)
   const [topic, payload] = [`fleet/${device}`, 'x'.repeat(256)]
   const isSent = (await client.subscribe([topic])) && (await client.publish(topic, payload))
   ensure(isSent && (await client.receive()) === payload, `device ${device} did not receive its message`)
+  return client
 }
 
 /** Connects with a persistent session and disconnects. A new session gets ten subscriptions. Returns true if the session existed. */

@@ -11,29 +11,30 @@ const readTimeoutMs = 60_000
 
 const topicOf = (device: number) => `fleet/device-${device}/status`
 const payloadOf = (device: number) => String(device).padStart(100, '0')
+const statusOf = (device: number) => ({ topic: topicOf(device), payload: payloadOf(device) })
 
 export async function publishStatus(
   client: FleetClient,
   devices: readonly number[],
   retain = true,
+  messageOf = statusOf,
 ): Promise<void> {
-  const messages = devices.map(device => ({ topic: topicOf(device), payload: payloadOf(device), retain }))
+  const messages = devices.map(device => ({ ...messageOf(device), retain }))
   ensure(await client.publishBatch(messages), 'a status message was refused or not acknowledged')
 }
 
-/** Publishes the status of the devices from `first` up to, but excluding, `end`. */
+/** Publishes the status of the devices from `first` up to, but excluding, `end`. `messageOf` replaces the default status. */
 export async function fill(
   { progress }: RunContext,
   writer: FleetClient,
   first: number,
   end: number,
+  messageOf = statusOf,
 ): Promise<void> {
   for (let next = first; next < end; next += fillBatch) {
     if ((next - first) % progressEvery === 0) progress(`published ${next} topics`)
-    await publishStatus(
-      writer,
-      Array.from({ length: Math.min(fillBatch, end - next) }, (_, i) => next + i),
-    )
+    const devices = Array.from({ length: Math.min(fillBatch, end - next) }, (_, i) => next + i)
+    await publishStatus(writer, devices, true, messageOf)
   }
 }
 

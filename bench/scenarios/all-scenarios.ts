@@ -11,6 +11,7 @@ import { workerCountsScenario } from '../devices/worker-counts-scenario.ts'
 import { liveFleetScenarios } from '../live-fleet/live-fleet-scenarios.ts'
 import { spreadScenarios } from '../mesh/spread-scenarios.ts'
 import { reconnectScenarios } from '../scale/reconnect-scenarios.ts'
+import { replayScenarios } from '../scale/replay-scenarios.ts'
 import { retainedScenarios } from '../scale/retained-scenarios.ts'
 import { workerIndexScenario } from '../scale/worker-index-scenario.ts'
 import { workerReaderScenario } from '../scale/worker-reader-scenario.ts'
@@ -39,6 +40,7 @@ export const allScenarios: readonly Scenario[] = [
   ...liveFleetScenarios,
   ...reconnectScenarios,
   ...retainedScenarios,
+  ...replayScenarios,
   workerShareScenario,
   workerSoakScenario,
   workerReaderScenario,

@@ -37,7 +37,7 @@ export const pairs: FlowSpec = {
 }
 
 export type FlowScenarioInit = Pick<Scenario, 'id' | 'title' | 'description'> &
-  Partial<Pick<Scenario, 'budgets' | 'against' | 'variants'>> & { spec: FlowSpec }
+  Partial<Pick<Scenario, 'budgets' | 'against' | 'variants' | 'tuneFor'>> & { spec: FlowSpec }
 
 /**
  * Builds a scenario from one message flow. A closed loop is compared by deliveries per second, since its latency only

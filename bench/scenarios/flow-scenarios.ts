@@ -2,6 +2,7 @@ import { acknowledgedWindow, flowScenario, pairs } from './flow-scenario.ts'
 import type { Scenario } from './scenario.ts'
 
 const perCore = { metric: 'perBrokerCore', kind: 'times', peer: 'mosquitto' } as const
+const hugeMessages = { qos: 1, payloadBytes: 512 * 1024, publishers: 1, window: 2 } as const
 
 export const flowScenarios: readonly Scenario[] = [
   flowScenario({
@@ -69,6 +70,21 @@ export const flowScenarios: readonly Scenario[] = [
     description: '10 publishers, each to a subscriber of its own; 64 KiB; closed loop',
     spec: { ...pairs, payloadBytes: 64 * 1024, window: 16 },
     budgets: [{ ...perCore, factor: 1.2 }],
+  }),
+  // With only two messages in flight, Nagle's algorithm could stall Mosquitto, so these flows tune it for latency.
+  flowScenario({
+    id: 'huge-payload',
+    title: 'One to one, 512 KiB, QoS 1',
+    description: '1 publisher to 1 subscriber; 512 KiB; closed loop with two messages in flight',
+    spec: { ...pairs, ...hugeMessages, subscribers: 1 },
+    tuneFor: 'latency',
+  }),
+  flowScenario({
+    id: 'huge-payload-fan-out',
+    title: 'Fan-out 1 → 20, 512 KiB, QoS 1',
+    description: '1 publisher to 20 subscribers; 512 KiB; closed loop with two messages in flight',
+    spec: { ...pairs, ...hugeMessages, shape: 'fan-out', subscribers: 20 },
+    tuneFor: 'latency',
   }),
   flowScenario({
     id: 'latency',

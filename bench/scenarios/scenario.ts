@@ -68,7 +68,7 @@ export interface Scenario {
   metrics: readonly [Metric, ...Metric[]]
   budgets?: readonly Budget[]
   /** Required broker features. A broker without them is skipped, with the reason. */
-  needs?: { version?: 5; qos?: 1 | 2; retained?: true; shared?: true; tls?: true }
+  needs?: { version?: 5; qos?: 1 | 2; retained?: true; shared?: true; tls?: true; webSocket?: true }
   /** A server that the scenario starts itself, such as a broker for comparison. The scenario is skipped if it is not installed. */
   beside?: BrokerPeer
   /** Returns installation advice if another required program is missing; the scenario is then skipped. */

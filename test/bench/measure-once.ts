@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import type { BrokerPeer } from '../../bench/peers/broker-peer.ts'
 import { etcd } from '../../bench/peers/etcd.ts'
 import { grapevine } from '../../bench/peers/grapevine.ts'
 import { relay } from '../../bench/peers/relay.ts'
@@ -6,15 +7,16 @@ import type { ContestantResult } from '../../bench/report/bench-report.ts'
 import { runBench } from '../../bench/run-bench.ts'
 import type { Scenario } from '../../bench/scenarios/scenario.ts'
 
-/** Runs a scenario on Grapevine, and returns the rows that were not skipped. Asserts that they succeeded with a value for every metric. */
+/** Runs a scenario on Grapevine and the peers, and returns the rows that were not skipped. Asserts that they succeeded with a value for every metric. */
 export async function measureOnce(
   scenario: Scenario,
   seconds = 1,
+  peers: readonly BrokerPeer[] = [],
 ): Promise<[ContestantResult, ...ContestantResult[]]> {
   const report = await runBench({
     scenarios: [scenario],
     subject: grapevine,
-    peers: [],
+    peers,
     reference: relay,
     coordination: etcd,
     seconds,
