@@ -118,4 +118,6 @@ export const clusterScenarios: readonly Scenario[] = [
   clusterScenario('durable', 'nats', { devices: 99, rate: 300 }),
   clusterScenario('qos0', 'rabbitmq'),
   clusterScenario('durable', 'rabbitmq'),
+  clusterScenario('qos0', 'rmqtt'),
+  clusterScenario('durable', 'rmqtt'),
 ]

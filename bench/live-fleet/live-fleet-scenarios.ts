@@ -179,4 +179,5 @@ export const liveFleetScenarios: readonly Scenario[] = [
   ),
   peerScenario('nats'),
   peerScenario('rabbitmq'),
+  peerScenario('rmqtt'),
 ]

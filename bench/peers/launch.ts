@@ -1,6 +1,7 @@
 import { connect } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { spawnPinned, stopChild } from '../pinned-process.ts'
+import type { Scope } from '../scope.ts'
 import { siblingScript } from '../sibling-script.ts'
 import { BrokerStartError, type RunningBroker } from './broker-peer.ts'
 
@@ -64,6 +65,16 @@ export async function launch(options: LaunchOptions): Promise<RunningBroker> {
     exitOutput: () => [ended, output.trim()].filter(Boolean).join(': '),
     stop: graceMs => stopChild(child, graceMs),
   }
+}
+
+/** Waits for the nodes of a cluster. If one fails to start, the scope still owns all the others before this rejects. */
+export async function allStarted(
+  scope: Scope,
+  starts: readonly Promise<RunningBroker>[],
+): Promise<RunningBroker[]> {
+  const owned = starts.map(start => start.then(scope.own))
+  await Promise.allSettled(owned)
+  return Promise.all(owned)
 }
 
 /** Returns the Node arguments that make `collectGarbage` work for a broker. */

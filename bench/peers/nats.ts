@@ -5,7 +5,7 @@ import { type Scope, placeOn } from '../scope.ts'
 import type { BrokerPeer, RunningBroker, StartOptions } from './broker-peer.ts'
 import { acceptsClients } from './capabilities.ts'
 import { freePorts } from './free-ports.ts'
-import { launch } from './launch.ts'
+import { allStarted, launch } from './launch.ts'
 
 /** The NATS server from PATH, through its MQTT port. */
 export const nats: BrokerPeer = {
@@ -53,9 +53,7 @@ export async function startNatsCluster(scope: Scope, count: number): Promise<Run
   const routes = ports.map(port => `nats://127.0.0.1:${port}`).join(', ')
   const starts = ports.map((port, i) => {
     const cluster = `cluster { name: bench, listen: "127.0.0.1:${port}", routes: [${routes}] }`
-    return startServer(placeOn(scope, 'unpinned'), `nats-${i}`, [cluster]).then(scope.own)
+    return startServer(placeOn(scope, 'unpinned'), `nats-${i}`, [cluster])
   })
-  // The scope must own every server that starts before a failure ends it.
-  await Promise.allSettled(starts)
-  return Promise.all(starts)
+  return allStarted(scope, starts)
 }

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { placeOn, type Scope } from '../scope.ts'
 import type { RunningBroker } from './broker-peer.ts'
 import { freePorts } from './free-ports.ts'
-import { launch } from './launch.ts'
+import { allStarted, launch } from './launch.ts'
 
 export function missingRabbitmq(): string | undefined {
   const isInstalled = spawnSync('sh', ['-c', 'command -v rabbitmq-server && command -v epmd']).status === 0
@@ -15,11 +15,9 @@ export function missingRabbitmq(): string | undefined {
 export async function startRabbitmqCluster(scope: Scope, count: number): Promise<RunningBroker[]> {
   const { directory } = scope
   const start = (name: string, command: string, args: string[], port: number) =>
-    launch({ ...placeOn(scope, 'unpinned'), name, command, args, port, startTimeoutMs: 120_000 }).then(
-      scope.own,
-    )
+    launch({ ...placeOn(scope, 'unpinned'), name, command, args, port, startTimeoutMs: 120_000 })
   const [epmdPort = 0, ...ports] = await freePorts(1 + 2 * count)
-  await start('epmd', 'epmd', ['-address', '127.0.0.1', '-port', String(epmdPort)], epmdPort)
+  scope.own(await start('epmd', 'epmd', ['-address', '127.0.0.1', '-port', String(epmdPort)], epmdPort))
   writeFileSync(join(directory, 'plugins'), '[rabbitmq_mqtt].')
   const names = Array.from({ length: count }, (_, i) => `rabbit${i}@localhost`)
   const starts = names.map((name, i) => {
@@ -49,7 +47,5 @@ export async function startRabbitmqCluster(scope: Scope, count: number): Promise
     ]
     return start(name, 'env', [...environment, 'rabbitmq-server'], port)
   })
-  // The scope must own every node that starts before a failure ends it.
-  await Promise.allSettled(starts)
-  return Promise.all(starts)
+  return allStarted(scope, starts)
 }

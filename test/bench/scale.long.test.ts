@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { memoryScenario } from '../../bench/devices/memory-scenario.ts'
+import { missingRmqtt } from '../../bench/peers/rmqtt.ts'
 import { allScenarios } from '../../bench/scenarios/all-scenarios.ts'
 import type { ScenarioFlags } from '../../bench/scenarios/scenario.ts'
 import { scoped } from '../../bench/scope.ts'
@@ -45,6 +46,12 @@ describe('cluster scenarios of the bench @soak', function () {
   }))
     it(`${id} passes its checks and counts ${failovers} failovers`, async () => {
       assert.partialDeepStrictEqual(await measureTiny(id, { nodes: 3 }), { failovers, disconnectedTwice: 0 })
+    })
+
+  for (const id of ['cluster-qos0-rmqtt', 'cluster-durable-rmqtt', 'live-fleet-rmqtt'])
+    it(`${id} passes its checks and reports every metric, if RMQTT is installed`, async function () {
+      if (missingRmqtt() !== undefined) this.skip()
+      await measureTiny(id, { nodes: 3 })
     })
 
   it('worker-reader passes its checks and reports every metric', () =>
