@@ -137,6 +137,14 @@ export interface RetainedIndex {
   delete(topic: string): boolean
   /** May return a new object on each call if the message's payload is not in memory. */
   get(topic: string): Publication | undefined
+  /**
+   * Keeps a copy of the payload (at most 65,535 bytes) outside the heap, until the message is replaced or deleted. Does nothing unless
+   * the index has this version of the message, and its payload is in the journal.
+   */
+  cachePayload(whole: RetainedEntry): void
+  /** Returns a copy of the cached payload, if the index has this version of the message. */
+  cachedPayloadOf(entry: RetainedEntry): Uint8Array | undefined
+  readonly cachedPayloadBytes: number
   /** Returns the topics in one anti-entropy bucket (retained-buckets.ts) whose messages have a `stamp`. */
   topicsOf(bucket: number, selection?: EntrySelection): readonly string[]
   cursor(filter: string): RetainedCursor

@@ -12,7 +12,7 @@ import type {
   RetainedIndex,
   TopicSet,
 } from '../../core/ports/retained.ts'
-import type { Publication } from '../../core/publication.ts'
+import type { Publication, RetainedStamp } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
 import { RETAINED_BUCKETS, retainedBucket, retainedHash } from '../../core/retained/retained-buckets.ts'
 import { isAbsent, payloadBytesOf, withoutPayload } from '../../core/retained/retained-entry.ts'
@@ -51,6 +51,8 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
   /** Grows only for messages that expire. */
   #expiries = new Float64Array()
   readonly #properties = new BytesColumn()
+  /** Covers only the topics up to the highest number that has had a cached payload. */
+  readonly #cachedPayloads = new BytesColumn()
   /** The first topic of each anti-entropy bucket. `#nexts` and `#previous` link a bucket's topics. */
   readonly #buckets = new Int32Array(RETAINED_BUCKETS).fill(NONE)
   #nexts = new Int32Array(LENGTH_MIN)
@@ -78,6 +80,7 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
     if (known === undefined) this.size++
     this.byteCount += known === undefined ? Buffer.byteLength(topic) : -this.#bytesAt(node)
     const wasCompared = known !== undefined && this.#isCompared(node)
+    if (known !== undefined && !this.#isSameInJournal(node, publication)) this.#cachedPayloads.delete(node)
     if (known !== undefined) this.#clear(node)
     this.#put(node, publication)
     this.byteCount += this.#bytesAt(node)
@@ -93,6 +96,7 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
     this.byteCount -= Buffer.byteLength(topic) + this.#bytesAt(node)
     if (this.#isCompared(node)) this.#leaveBucket(node, topic)
     this.#clear(node)
+    this.#cachedPayloads.delete(node)
     this.#topics.remove(node)
     return true
   }
@@ -100,6 +104,37 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
   get(topic: string): Publication | undefined {
     const node = this.#topics.find(topic)
     return node === undefined ? undefined : this.#at(node, topic)
+  }
+
+  get cachedPayloadBytes(): number {
+    return this.#cachedPayloads.byteCount
+  }
+
+  cachePayload({ topic, stamp, payload }: RetainedEntry): void {
+    const node = this.#topics.find(topic)
+    if (node !== undefined && this.#hasInJournal(node, stamp))
+      this.#cachedPayloads.set(node, payload, 0, payload.length)
+  }
+
+  cachedPayloadOf({ topic, stamp }: RetainedEntry): Uint8Array | undefined {
+    const node = this.#topics.find(topic)
+    const isCached = node !== undefined && this.#cachedPayloads.lengthOf(node) > 0
+    return isCached && this.#hasInJournal(node, stamp) ? this.#cachedPayloads.copyOf(node) : undefined
+  }
+
+  /** True if the publication differs from the topic's message only in whether it refers to the whole message. */
+  #isSameInJournal(node: number, publication: Publication): boolean {
+    const { storedBytes, stamp } = publication as RetainedEntry
+    return storedBytes !== undefined && this.#hasInJournal(node, stamp)
+  }
+
+  /** True if the topic's message has this stamp, and its payload is in the journal. */
+  #hasInJournal(node: number, { time, origin }: RetainedStamp): boolean {
+    if (this.#times[node] !== time) return false
+    const kind = this.#kinds[node] as number
+    if (kind !== 0) return (kind & IN_JOURNAL) !== 0 && this.#origins[node] === origin
+    const entry = this.#whole.get(node) as RetainedEntry
+    return entry.storedBytes !== undefined && entry.stamp.origin === origin
   }
 
   topicsOf(bucket: number, { sinceMs = 0, largerThan }: EntrySelection = {}): readonly string[] {

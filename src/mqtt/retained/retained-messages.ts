@@ -96,6 +96,7 @@ export class RetainedMessages implements RetainedReplica {
     this.#stored = new StoredPayloads(
       {
         ...services,
+        index,
         retainedJournal: journal,
         // The index stores cached messages as objects but may keep only metadata for the rest, so a cache change updates it.
         onChanged: entry => {
@@ -424,6 +425,7 @@ export class RetainedMessages implements RetainedReplica {
     const isLargeStore = this.count >= limits.retainedLargeStoreEntries
     const entry = this.#stored.keep(whole, this.#journal.put(whole), isLargeStore || !mayCache)
     this.#set(entry.topic, entry)
+    if (mayCache) this.#stored.keepIfSmall(whole)
     if (isLargeStore) this.#stored.evictOldestWrite()
     if (!isTombstone(entry)) this.#payloads.changed(entry)
   }
@@ -467,7 +469,7 @@ export class RetainedMessages implements RetainedReplica {
   rewrite(topic: string): boolean {
     const entry = this.entryOf(topic)
     if (entry === undefined) return false
-    const whole = entry.storedBytes === undefined ? entry : entry.whole
+    const whole = entry.storedBytes === undefined ? entry : this.#stored.cached(entry)
     if (whole !== undefined) {
       this.#store(whole)
       return true

@@ -1,18 +1,21 @@
 /**
  * Caches the retained payloads that this node stores. All are in the journal; the most recent are also in memory.
  *
- * The index entry has no payload, but refers to the whole message while it is cached. Invariants: a payload that the
- * journal has not committed is never evicted to make room; every read calls back once, unless the node stops.
+ * The index entry has no payload, but refers to the whole message while it is cached. The index also keeps small payloads in a compact
+ * form, while it has space, so that replays need no read for them.
+ *
+ * Invariants: a payload that the journal has not committed is never evicted to make room; every read calls back once, unless the node stops.
  */
 import { errorMessage, GrapevineError } from '../../../core/errors.ts'
 import { limits } from '../../../core/limits.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
-import type { RetainedEntry, RetainedJournal } from '../../../core/ports/retained.ts'
+import type { RetainedEntry, RetainedIndex, RetainedJournal } from '../../../core/ports/retained.ts'
 import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
 import { inJournal, isAbsent, isTombstone, withOwnPayload } from '../../../core/retained/retained-entry.ts'
 
 interface StoredPayloadsComponents {
   readonly retainedJournal: Pick<RetainedJournal, 'read'>
+  readonly index: Pick<RetainedIndex, 'cachePayload' | 'cachedPayloadOf' | 'cachedPayloadBytes'>
   readonly journal: Pick<SessionJournal, 'committed' | 'onCommitted'>
   readonly logger: Logger
   /** Called when an entry's payload leaves the cache, or enters it through `read`. */
@@ -37,6 +40,10 @@ interface CachedPayload {
 const READ_MAX = 1000
 /** Memory overhead of a cached message, in addition to its topic, properties and payload. */
 export const OVERHEAD_BYTES = 550
+/** Up to this size, that overhead would be most of a message's memory. */
+const SMALL_BYTES_MAX = 512
+/** The share of the cache that small payloads in the index may take. They are never evicted. */
+const SMALL_SHARE = 1 / 4
 
 export class StoredPayloads {
   readonly #components: StoredPayloadsComponents
@@ -85,6 +92,22 @@ export class StoredPayloads {
     return kept
   }
 
+  /** Call once the index has the entry. */
+  keepIfSmall(whole: RetainedEntry): void {
+    const { index } = this.#components
+    const { length } = whole.payload
+    const hasSpace = index.cachedPayloadBytes + length <= this.#bytesMax * SMALL_SHARE
+    if (length > 0 && length <= SMALL_BYTES_MAX && hasSpace) index.cachePayload(whole)
+  }
+
+  /** Returns the entry with its payload, if that is in memory. */
+  cached(entry: RetainedEntry): RetainedEntry | undefined {
+    if (entry.whole !== undefined) return entry.whole
+    const payload = this.#components.index.cachedPayloadOf(entry)
+    const { topic, qos, properties, expiresAtMs, publisher, stamp } = entry
+    return payload && { topic, payload, qos, retain: true, properties, expiresAtMs, publisher, stamp }
+  }
+
   /** Evicts the oldest payload if a write cached it. In a large store, it would only slow down every garbage collection. */
   evictOldestWrite(): void {
     const oldest = this.#cached[this.#first]
@@ -111,8 +134,9 @@ export class StoredPayloads {
    * `isBulk` marks a read by a scan that may be larger than the cache. Such a read evicts nothing, so that the scan cannot flush the cache.
    */
   read(entry: RetainedEntry, done: (whole: RetainedEntry | undefined) => void, isBulk = false): void {
-    if (entry.whole !== undefined) {
-      done(entry.whole)
+    const whole = this.cached(entry)
+    if (whole !== undefined) {
+      done(whole)
       return
     }
     this.#readCounts.set(entry.topic, (this.#readCounts.get(entry.topic) ?? 0) + 1)
@@ -142,6 +166,7 @@ export class StoredPayloads {
         const isSameVersion =
           whole?.stamp.time === entry.stamp.time && whole.stamp.origin === entry.stamp.origin
         if (isSameVersion && entry.whole === undefined) {
+          this.keepIfSmall(whole)
           if (isBulk) this.#cacheIfSpace(entry, whole)
           else this.#cache(entry, whole, 0)
           if (entry.whole !== undefined) this.#components.onChanged(entry)
@@ -185,8 +210,12 @@ export class StoredPayloads {
     }
   }
 
+  get #spareBytes(): number {
+    return this.#bytesMax - this.#cachedBytes - this.#components.index.cachedPayloadBytes
+  }
+
   #cacheIfSpace(entry: RetainedEntry, whole: RetainedEntry): void {
-    if (this.#cachedBytes + bytesOf(whole) <= this.#bytesMax) this.#cache(entry, whole, 0)
+    if (bytesOf(whole) <= this.#spareBytes) this.#cache(entry, whole, 0)
   }
 
   #cache(entry: RetainedEntry, whole: RetainedEntry, sequence: number): void {
@@ -201,7 +230,7 @@ export class StoredPayloads {
 
   #evict(): void {
     const { committed } = this.#components.journal
-    while (this.#cachedBytes > this.#bytesMax) {
+    while (this.#spareBytes < 0) {
       const held = this.#cached[this.#first]
       if (held === undefined || held.sequence > committed) return
       this.#first++

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { TopicTreeRetainedIndex } from '../../../routing/retained/retained-index.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import { StoredPayloads } from '../../../src/mqtt/retained/stored-payloads.ts'
@@ -19,7 +20,13 @@ describe('StoredPayloads (retained-message payloads on disk, with a cache in mem
     const writer = new JournalWriter(new MemoryStore({ clock }))
     journal = new StoreRetainedJournal(writer)
     payloads = new StoredPayloads(
-      { retainedJournal: journal, journal: writer, logger: silentLogger, onChanged: () => undefined },
+      {
+        index: new TopicTreeRetainedIndex(),
+        retainedJournal: journal,
+        journal: writer,
+        logger: silentLogger,
+        onChanged: () => undefined,
+      },
       BYTES_MAX,
     )
   })
@@ -130,7 +137,13 @@ describe('StoredPayloads (retained-message payloads on disk, with a cache in mem
     let onCommitted = (_upTo: number): void => undefined
     const entry = message('a')
     const retainedJournal = { read: async () => [writes.committed > 0 ? entry : undefined] }
-    payloads = new StoredPayloads({ retainedJournal, journal: writes, logger: silentLogger, onChanged() {} })
+    payloads = new StoredPayloads({
+      index: new TopicTreeRetainedIndex(),
+      retainedJournal,
+      journal: writes,
+      logger: silentLogger,
+      onChanged() {},
+    })
     let found: RetainedEntry | undefined
     payloads.read(payloads.keep(entry, 1, true), whole => (found = whole))
     await clock.advance(1)

@@ -4,6 +4,7 @@ import { TopicTreeRetainedIndex } from '../../../routing/retained/retained-index
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { RETAINED_BUCKETS } from '../../../core/retained/retained-buckets.ts'
+import { inJournal, withoutPayload } from '../../../core/retained/retained-entry.ts'
 import { topicMatches } from '../../../core/topic.ts'
 
 const level = fc.constantFrom('a', 'b', '', '$SYS', '$', '__proto__', 'constructor', 'é')
@@ -17,6 +18,27 @@ const filter = fc
   .filter(text => text.length > 0)
 
 describe('TopicTreeRetainedIndex', () => {
+  it('caches a payload only for the current version of a message that is in the journal', () => {
+    const index = new TopicTreeRetainedIndex()
+    const first = { ...retained('a', 3), stamp: { time: 1, origin: 1 } }
+    const second = { ...retained('a', 4), stamp: { time: 1, origin: 2 } }
+    index.set(inJournal(first))
+    index.cachePayload(second)
+    assert.equal(index.cachedPayloadOf(first), undefined)
+    index.cachePayload(first)
+    for (const whole of [first, undefined]) {
+      index.set({ ...inJournal(first), whole } as RetainedEntry)
+      assert.equal(index.cachedPayloadOf(first)?.length, 3)
+      assert.equal(index.cachedPayloadOf(second), undefined)
+    }
+    for (const replacement of [inJournal(second), withoutPayload(first)]) {
+      index.set(inJournal(first))
+      index.cachePayload(first)
+      index.set(replacement)
+      assert.equal(index.cachedPayloadBytes, 0)
+    }
+  })
+
   it('agrees with the reference matcher, without duplicates, after random insertions and deletions', async () => {
     await fc.assert(
       fc.property(
