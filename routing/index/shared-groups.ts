@@ -8,13 +8,14 @@
  * Under `sticky` and `hash-topic`, a message first goes to the home node of its key, however busy that node is.
  * Invariant: `choose` returns only a node that has a member as far as is known here, and never the excluded remote node.
  */
+import { evictOldest } from '../../core/collections/evict-oldest.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Random } from '../../core/ports/random.ts'
 import type { Acceptance, RemoteGroup, SharedGroup, SharedTarget } from '../../core/ports/routing.ts'
 import { FIRST_WILL_NUMBER, isWillId, type Publication } from '../../core/publication.ts'
 import { announcedMembers, eligibility, type Eligibility } from '../../core/shared-members.ts'
-import { GroupRefusals } from './group-refusals.ts'
+import { Refusals } from './refusals.ts'
 import { fallbackNode, type SharedStrategy, type SharedTickets } from './shared-tickets.ts'
 
 /**
@@ -65,10 +66,15 @@ export interface SharedGroupsComponents {
   readonly isLinked: (nodeId: NodeId) => boolean
 }
 
+/** The number of messages whose refusals are remembered. */
+const REFUSED_MESSAGES_MAX = 16_384
+
 interface GroupState {
+  readonly number: number
   /** Round-robin counter. */
   turn: number | undefined
-  refusals: GroupRefusals | undefined
+  /** Recent refusals of any message. They do not count for the last resorts: a node that refuses one topic can be the only one for the next. */
+  refusals: Refusals | undefined
   /** Cached forwarding targets, indexed by `Eligibility`. */
   readonly targets: SharedTarget[]
 }
@@ -92,6 +98,11 @@ export class SharedGroups {
   readonly #components: SharedGroupsComponents
   /** Dispatch state per shared subscription, keyed by the remote group object or, if there is none, the local one. */
   readonly #states = new WeakMap<object, GroupState>()
+  #stateCount = 0
+  /** The refusals of single messages, by group and id. Without them, slow nodes could refuse a message in turn until it is dropped. */
+  readonly #messageRefusals = new Map<string, Refusals>()
+  /** Those of the message for which `chooseAfterRefusal` is running. */
+  #currentRefusals: Refusals | undefined
   /** Scratch space for the candidate nodes of the current choice. `#weights` has their member counts at the same indexes. */
   readonly #candidates: NodeId[] = []
   readonly #weights: number[] = []
@@ -226,8 +237,16 @@ export class SharedGroups {
     among: Eligibility,
     isLast = false,
   ): NodeId | undefined {
-    this.#refused(group, publication, tried, among)
-    return this.#chooseBest(group, publication, among === eligibility.any ? tried : undefined, isLast)
+    const except = among === eligibility.any ? tried : undefined
+    this.#currentRefusals = this.#refused(group, publication, tried, among)
+    let chosen = this.#chooseBest(group, publication, except, isLast)
+    if (chosen === undefined) {
+      // A member may have moved to a node since that node refused.
+      this.#currentRefusals.removeLapsed(this.#components.clock.now())
+      chosen = this.#chooseBest(group, publication, except, isLast)
+    }
+    this.#currentRefusals = undefined
+    return chosen
   }
 
   /**
@@ -335,14 +354,16 @@ export class SharedGroups {
       total += this.#insert(this.self, announcedMembers(isConnected ? local.connected : local.size))
     if (remote === undefined) return total
     const { isLive, isResponsive, clock } = this.#components
-    const { id } = publication
-    const refusals = this.#states.get(remote)?.refusals
+    const recent = among <= eligibility.keeping ? this.#states.get(remote)?.refusals : undefined
+    recent?.removeLapsed(clock.now())
     for (const [nodeId, members] of remote.members) {
       const offline = remote.offline?.get(nodeId)
       if (nodeId === except || (among <= eligibility.connected && offline !== undefined)) continue
       if (isStalledOnly && offline === undefined) continue
       if (!(among >= eligibility.suitable ? isLive(nodeId) : isResponsive(nodeId))) continue
-      if (refusals?.has({ nodeId, id, among, isOffline: offline !== undefined }, clock.now())) continue
+      const isOffline = offline !== undefined
+      if (recent?.has(nodeId, among, isOffline) || this.#currentRefusals?.has(nodeId, among, isOffline))
+        continue
       total += this.#insert(nodeId, isConnected ? connectedOf(members, offline) : (offline ?? members))
     }
     return total
@@ -385,14 +406,21 @@ export class SharedGroups {
     return weight
   }
 
-  #refused(group: MatchedGroup, { id }: Publication, nodeId: NodeId, among: Eligibility): void {
-    if (group.remote === undefined) return
+  /** Notes a refusal. Returns all refusals of this message. */
+  #refused(group: MatchedGroup, { id }: Publication, nodeId: NodeId, among: Eligibility): Refusals {
+    const state = this.#stateOf(group)
+    const key = `${state.number}/${id?.incarnation}/${id?.number}`
+    const ofMessage = this.#messageRefusals.getOrInsertComputed(key, () => new Refusals())
+    evictOldest(this.#messageRefusals, REFUSED_MESSAGES_MAX)
+    if (group.remote === undefined) return ofMessage
     const isOffline = group.remote.offline?.has(nodeId) === true
     // A refusal after `askNext` must not renew an earlier refusal for lack of space.
-    if (isOffline && among <= eligibility.connected) return
-    const state = this.#stateOf(group)
-    state.refusals ??= new GroupRefusals()
-    state.refusals.add({ nodeId, id, among, isOffline }, this.#components.clock.now())
+    if (isOffline && among <= eligibility.connected) return ofMessage
+    const refusal = { among, isOffline, atMs: this.#components.clock.now() }
+    ofMessage.add(nodeId, refusal)
+    state.refusals ??= new Refusals()
+    state.refusals.add(nodeId, refusal)
+    return ofMessage
   }
 
   /** Returns a member index below `total`, according to the strategy. */
@@ -424,7 +452,7 @@ export class SharedGroups {
     const key = remote ?? local ?? {}
     let state = this.#states.get(key)
     if (state === undefined) {
-      state = { turn: undefined, refusals: undefined, targets: [] }
+      state = { number: ++this.#stateCount, turn: undefined, refusals: undefined, targets: [] }
       this.#states.set(key, state)
     }
     return state

@@ -44,6 +44,7 @@ function localGroup(size: number): SharedGroup {
 
 describe('SharedGroups', () => {
   const gone = new Set<NodeId>()
+  const clock = new VirtualClock()
   const shared = (strategy: SharedStrategy, nodeId = 'b'): SharedGroups => {
     const random = new SeededRandom(1)
     const isLive = (peer: NodeId): boolean => !gone.has(peer)
@@ -51,7 +52,7 @@ describe('SharedGroups', () => {
     return new SharedGroups(nodeId, {
       tickets,
       random,
-      clock: new VirtualClock(),
+      clock,
       isLive,
       isResponsive: isLive,
       isLinked: isLive,
@@ -83,6 +84,27 @@ describe('SharedGroups', () => {
     assert.equal(groups.choose({ local: full, remote }, publication('x', 1)), 'c')
     const busy = { ...full, connected: 1, isStalled: false }
     assert.equal(groups.choose({ local: busy, remote }, publication('x', 1)), 'b')
+  })
+
+  it('offers a message to every node before it offers it again to one that has refused, however slow they are', async () => {
+    const group = { local: undefined, remote: remoteGroup({ a: 1, c: 1, d: 1, e: 1 }) }
+    const groups = shared('sticky')
+    const message = { ...publication('x', 1), id: { incarnation: 1, number: 1 } }
+    const asked = [groups.choose(group, message)!]
+    while (asked.length < 4) {
+      await clock.advance(2 * limits.sharedRefusalMs)
+      asked.push(groups.chooseAfterRefusal(group, message, asked.at(-1)!, groups.among)!)
+    }
+    assert.deepEqual(asked.toSorted(), ['a', 'c', 'd', 'e'])
+  })
+
+  it('returns to a node whose refusal has lapsed, rather than drop the message', async () => {
+    const group = { local: undefined, remote: remoteGroup({ a: 1, c: 1 }) }
+    const groups = shared('round-robin')
+    const message = { ...publication('x', 1), id: { incarnation: 1, number: 1 } }
+    assert.equal(groups.chooseAfterRefusal(group, message, 'a', eligibility.any), 'c')
+    await clock.advance(limits.sharedRefusalMs)
+    assert.equal(groups.chooseAfterRefusal(group, message, 'c', eligibility.any), 'a')
   })
 
   it('weights nodes by member count: exactly with round-robin, approximately with random', () => {
