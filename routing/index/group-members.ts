@@ -289,7 +289,8 @@ export function mayTakeOver(member: LocalSubscription, { topic, packetBytes }: B
 function isSuitable(member: LocalSubscription, publication: Publication): boolean {
   if (!mayRead(member, publication.topic)) return false
   const { qos, subscriber } = member
-  if (publication.qos === 0 || qos === 0) return subscriber.isConnected && publication.isBacklog !== true
+  const isQos0 = publication.qos === 0 || qos === 0
+  if (isQos0 && (!subscriber.isConnected || publication.isBacklog === true)) return false
   const sizeLimit = sizeLimitOf(member)
   return sizeLimit === Infinity || packetBytesOf(publication) <= sizeLimit
 }

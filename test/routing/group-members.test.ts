@@ -58,3 +58,30 @@ describe('A shared subscription with many stalled members', () => {
     })
   }
 })
+
+describe('A shared subscription with a member at QoS 0', () => {
+  it('gives a message that exceeds its Maximum Packet Size to another member, even a busy one', () => {
+    const group = new GroupMembers('g', 't')
+    const options = {
+      filter: 't',
+      group: 'g',
+      noLocal: false,
+      retainAsPublished: false,
+      subscriptionIdentifiers: [],
+    }
+    const subscriber = {
+      isConnected: true,
+      hasRoomFor: () => true,
+      deliver: () => assert.fail('the group only chooses'),
+    }
+    group.put({
+      ...options,
+      qos: 0,
+      subscriber: { ...subscriber, clientId: 'small', canTakeShared: true, sizeLimit: () => 50 },
+    })
+    group.put({ ...options, qos: 1, subscriber: { ...subscriber, clientId: 'busy', canTakeShared: false } })
+    const recipientOf = (payload: string) =>
+      group.next(undefined, eligibility.any, publication(payload, 1))?.subscriber.clientId
+    assert.deepEqual([recipientOf('x'), recipientOf('x'.repeat(100))], ['small', 'busy'])
+  })
+})
