@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net'
+import { addressOf } from '../../core/address-of.ts'
 import { limits } from '../../core/limits.ts'
 import type { ListenerComponents } from './listener.ts'
 import { parseProxyHeader, type ProxyHeader } from './proxy-header.ts'
@@ -17,16 +18,11 @@ export function afterProxyHeader(
   if (proxies.length === 0) return serve
   const trusted = new TrustedProxies(proxies)
   return socket => {
-    const address = socket.remoteAddress
-    if (address === undefined) {
-      socket.destroy() // already disconnected
-      return
-    }
-    if (!trusted.has(address)) {
+    const remote = remoteOf(socket)
+    if (!trusted.has(addressOf(remote))) {
       serve(socket)
       return
     }
-    const remote = remoteOf(socket)
     awaitHeader(socket, found => {
       if (typeof found === 'string') {
         ended.note('not-mqtt', { remote, detail: `${found}; this address is listed in proxyProtocol` })

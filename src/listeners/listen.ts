@@ -18,7 +18,7 @@ import { NativeTls } from './native/native-tls.ts'
 import { withDescriptorReserve } from './open-files.ts'
 import { parkWhileOverloaded } from './parked-connections.ts'
 import { CertificateScreen, screenCertificates } from './peer-certificate.ts'
-import { remoteOf } from './remote-address.ts'
+import { remoteOf, UNKNOWN_REMOTE } from './remote-address.ts'
 import {
   type Listener,
   type ListenerComponents,
@@ -208,7 +208,9 @@ function screenConnections(
   server.removeAllListeners('connection')
   server.on('connection', socket => {
     components.clock.coalescing?.onAccepted()
-    if (limit.admit(socket)) screen(socket)
+    // Bans and limits by address could not apply to such a client.
+    if (remoteOf(socket) === UNKNOWN_REMOTE) socket.destroy()
+    else if (limit.admit(socket)) screen(socket)
   })
 }
 

@@ -1,7 +1,10 @@
 import type { Socket } from 'node:net'
+import { resetPeerOf } from '../system/reset-peer.ts'
 import { parentOf, socketInternals } from '../system/socket-internals.ts'
 
-/** Holds the client address that a proxy reported. */
+export const UNKNOWN_REMOTE = '?:0'
+
+/** Holds the client address that a proxy reported, or that of a connection that has been reset. */
 const CLIENT = Symbol('client')
 
 interface ClientSocket extends Socket {
@@ -15,9 +18,13 @@ const proxied = new Map<string, ClientSocket>()
 export function remoteOf(socket: ClientSocket): string {
   if (proxied.size > 0) socket[CLIENT] ??= proxied.get(endpointsOf(socket))?.[CLIENT]
   const below: ClientSocket | undefined = parentOf(socket)
+  const known = socket[CLIENT] ?? below?.[CLIENT]
+  if (known !== undefined) return known
   const { remoteAddress, remotePort } = socket.remoteAddress === undefined ? (below ?? socket) : socket
   // join() creates a flat string, which takes a third of the memory of a concatenated one.
-  return socket[CLIENT] ?? below?.[CLIENT] ?? [remoteAddress ?? '?', remotePort ?? 0].join(':')
+  if (remoteAddress !== undefined) return [remoteAddress, remotePort].join(':')
+  socket[CLIENT] = resetPeerOf(below ?? socket)
+  return socket[CLIENT] ?? UNKNOWN_REMOTE
 }
 
 /** Overrides the socket's peer address with `client`, given as `address:port`. */
