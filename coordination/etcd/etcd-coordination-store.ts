@@ -307,7 +307,6 @@ export class EtcdCoordinationStore implements CoordinationStore {
   }
 }
 
-/** Sends one keepalive on its own stream, so that the caller knows when it was sent. */
 function unavailable(fault: EtcdFault): GrapevineError {
   if (fault.kind === 'refused') return new StoreRefusal(`etcd refused: ${fault.reason}`, fault.isStanding)
   return new GrapevineError('COORDINATION_UNAVAILABLE', `etcd is unavailable: ${fault.reason}`)
