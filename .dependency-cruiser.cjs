@@ -11,8 +11,8 @@ const featureAdapters = '^src/(connectors/(types|mapping|sinks)|rules/pipeline)/
 /** The only cores that may use Node's socket internals. */
 const socketOwners = ['src/mesh', 'src/listeners']
 const socketInternals = '^src/system/socket-internals\\.ts$'
-/** The listeners empty V8's young generation, and the memory guard collects the whole heap. */
-const collector = '^src/system/collector\\.ts$'
+/** The listeners empty V8's young generation, tune the allocator, and ask the kernel for the peer of a reset connection. */
+const listenerSystemCalls = '^src/system/(collector|buffer-reuse|reset-peer)\\.ts$'
 
 /** Matches a package at any depth of node_modules. */
 const vendor = names => `node_modules/(${names})/`
@@ -99,7 +99,7 @@ module.exports = {
         pathNot: [
           `^${folder}/|^core/|node_modules`,
           ...(socketOwners.includes(folder) ? [socketInternals] : []),
-          ...(folder === 'src/listeners' ? [collector] : []),
+          ...(folder === 'src/listeners' ? [listenerSystemCalls] : []),
         ],
         dependencyTypesNot: ['core'],
       },

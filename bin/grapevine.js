@@ -59,7 +59,7 @@ const heap = isSet(/max[-_]old[-_]space[-_]size|max[-_]heap[-_]size/)
 const v8Flags = [nursery, growth, pretenuring, reducer, scavenger].concat(compiler, helpers, heap)
 
 // By default glibc raises its mmap and trim thresholds when a large block is freed, and then keeps up to 64 MB of free memory per arena.
-// The running node raises them during bulk traffic (src/listeners/buffer-reuse.ts). The operator's environment takes precedence.
+// The running node raises them during bulk traffic (src/system/buffer-reuse.ts). The operator's environment takes precedence.
 const env = Object.assign(
   { MALLOC_MMAP_THRESHOLD_: '524288', MALLOC_TRIM_THRESHOLD_: '4194304' },
   process.env,

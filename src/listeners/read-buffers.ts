@@ -1,5 +1,4 @@
-import { SystemClock } from '../system/system-clock.ts'
-import { BufferReuse } from './buffer-reuse.ts'
+import { processReuse, type BufferReuse } from '../system/buffer-reuse.ts'
 import { nursery, type Nursery } from './nursery.ts'
 
 /**
@@ -13,9 +12,6 @@ const BYTES_WHILE_MARKING = 10 * BYTES_PER_COLLECTION
 
 /** Smaller buffers are cheaper to leave to the garbage collector than to free explicitly. */
 const FREED_BYTES_MIN = 8 * 1024
-
-/** The allocator's settings belong to the process, so all listeners share this. */
-const processReuse = new BufferReuse(new SystemClock())
 
 /**
  * Frees the read buffers of one listener's connections promptly.

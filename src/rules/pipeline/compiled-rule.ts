@@ -1,4 +1,3 @@
-import type { EvaluationError } from '@marcbachmann/cel-js'
 import { errorMessage } from '../../../core/errors.ts'
 import { limits } from '../../../core/limits.ts'
 import { printable } from '../../../core/logging/printable.ts'
@@ -125,6 +124,6 @@ function payloadFreeCause(error: unknown): string | undefined {
   if (error instanceof UnreadablePayloadError) return error.message
   if (!(error instanceof Error)) return undefined
   // The CEL library is loaded on demand, so its error is recognized by name.
-  if (error.name === 'EvaluationError') return (error as EvaluationError).code.replaceAll('_', ' ')
+  if (error.name === 'EvaluationError' && 'code' in error) return String(error.code).replaceAll('_', ' ')
   return payloadFreeCause(error.cause)
 }

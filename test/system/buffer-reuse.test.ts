@@ -7,7 +7,7 @@ import {
   LAUNCHER_THRESHOLDS,
   loadMalloc,
   type MallocThresholds,
-} from '../../src/listeners/buffer-reuse.ts'
+} from '../../src/system/buffer-reuse.ts'
 import { ReadBuffers } from '../../src/listeners/read-buffers.ts'
 
 describe('BufferReuse', () => {

@@ -3,7 +3,8 @@
  * their pages in again takes almost half the CPU time of a large message. The low thresholds return once the traffic has ended.
  */
 import type { Clock, Timer } from '../../core/ports/clock.ts'
-import { loadWithFfi } from '../system/ffi.ts'
+import { loadWithFfi } from './ffi.ts'
+import { SystemClock } from './system-clock.ts'
 
 const MIB = 1024 * 1024
 
@@ -60,6 +61,9 @@ export class BufferReuse {
     this.#malloc?.trim()
   }
 }
+
+/** The allocator's settings belong to the process, so all listeners share this. */
+export const processReuse = new BufferReuse(new SystemClock())
 
 /** Parameters of `mallopt`. */
 const M_TRIM_THRESHOLD = -1
