@@ -19,8 +19,8 @@ describe('Coordinator: session ownership', () => {
     cluster = new SimCluster()
   })
 
-  async function claimed(node: SimNode, clientId: string): Promise<Claimed> {
-    const answer = await cluster.settled(node.claim(clientId))
+  async function claimed(node: SimNode, clientId: string, expiryIntervalSeconds = 0): Promise<Claimed> {
+    const answer = await cluster.settled(node.claim(clientId, { expiryIntervalSeconds }))
     return answer.status === 'claimed' ? answer : assert.fail(`refused: ${answer.reason}`)
   }
 
@@ -343,7 +343,7 @@ describe('Coordinator: session ownership', () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       const stored = []
       for (const clientId of ['same', 'taken', 'gone', '__proto__']) {
-        stored.push({ clientId, token: (await claimed(a, clientId)).token })
+        stored.push({ clientId, token: (await claimed(a, clientId, 3600)).token })
       }
       a.release('gone')
       await cluster.advance(1000)
@@ -390,7 +390,7 @@ describe('Coordinator: session ownership', () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       const stored = []
       for (const clientId of ['taken', 'kept'])
-        stored.push({ clientId, token: (await claimed(a, clientId)).token })
+        stored.push({ clientId, token: (await claimed(a, clientId, 3600)).token })
       const again = await restarted(a)
       again.unclaimed.push(...stored)
       again.store.setContact('cut')
