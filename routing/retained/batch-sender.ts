@@ -127,6 +127,18 @@ export class BatchSender {
     }
   }
 
+  /** Resolves when the members have acknowledged the messages sent so far, or after `timeoutMs`. Undefined if there are none to await. */
+  whenAcknowledged(timeoutMs: number): Promise<void> | undefined {
+    const batches = [...this.#streams.values()]
+      .flatMap(({ unacknowledged }) => unacknowledged)
+      .filter(({ messages }) => messages.size > 0)
+    if (batches.length === 0) return undefined
+    const { promise, resolve } = Promise.withResolvers<void>()
+    const timer = this.#components.clock.schedule(timeoutMs, resolve)
+    const acknowledgements = batches.map(batch => new Promise<void>(done => batch.onAcknowledged.push(done)))
+    return Promise.race([promise, Promise.all(acknowledgements)]).then(() => timer.cancel())
+  }
+
   /** Adds the message to the batches of members that only store it. Returns all other nodes that need it, including `interested`. */
   distribute(entry: RetainedEntry, interested: readonly NodeId[]): readonly NodeId[] {
     if (this.#peers.length === 0) return interested

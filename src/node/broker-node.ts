@@ -52,6 +52,8 @@ import { damageMetrics } from './metrics/damage-metrics.ts'
 const LOAD_INTERVAL_MS = 5000
 /** How long a stopping node waits for its wills. By default, forwards to an unresponsive member are spooled in half that time. */
 const WILLS_TIMEOUT_MS = 2000
+/** A member that takes longer gets the last retained messages through anti-entropy. */
+const BATCHES_TIMEOUT_MS = 500
 const RECLAIM_POLL_MS = 50
 /** Time allowed for each component to close when a node fails with a stalled disk. It exceeds the broker's wait for its wills. */
 export const STALLED_CLOSE_MS = 3000
@@ -341,6 +343,9 @@ export class BrokerNode implements NodeStatusSource {
     this.forwarder.stop()
     this.#journalUpgrade?.cancel()
     this.#replicaManager?.stop()
+    // A member closes its link as soon as this node has left, which would discard a batch in transit.
+    const batchesAcknowledged = this.retainedReplication.batches.whenAcknowledged(BATCHES_TIMEOUT_MS)
+    if (batchesAcknowledged !== undefined) await batchesAcknowledged
     if (hadJoined) await this.coordinator.leave(mayRetire, this.mqtt.sessions.haveMigrated)
   }
 

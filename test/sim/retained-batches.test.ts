@@ -282,8 +282,9 @@ describe('batches of retained messages', function () {
     assert.deepEqual(stage.received(client, 't'), ['live new'])
   })
 
-  it('are sent before a drained node stops', async () => {
+  it('reach a member before a drained node leaves, even on a link that is slower than the store', async () => {
     await startWithPending()
+    stage.world.conditions.slow('node-0', 'node-2', 50)
     const { stats } = stage.broker(2).retainedReplication.sync
     stage.world.node('node-0').restart()
     await stage.pass(1000)
