@@ -168,6 +168,8 @@ export class SessionTransfer {
   challenge(from: NodeId, request: TakeoverRequest): 'retry' | 'confirm' | undefined {
     const { clientId, cleanStart, canConfirm, ageMs } = request
     if (this.#hasNewerConnection(from, request)) return 'retry'
+    const connectAtMs = this.#context.clock.now() - (ageMs ?? 0)
+    if (cleanStart && this.#held.hadNewerConnection(clientId, connectAtMs)) return 'retry'
     if (canConfirm !== true) return this.#held.isConfirmationOutdated(clientId, ageMs) ? 'retry' : undefined
     if (!this.#needsConfirmation(clientId, cleanStart)) return undefined
     this.#held.expectConfirmation(clientId)

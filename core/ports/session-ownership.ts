@@ -134,10 +134,12 @@ export interface SessionHolder {
   surrender(clientId: ClientId, hasConsented?: boolean, isFrozen?: boolean): void
   /** True if the client is connected here by a CONNECT that is clearly newer than one from `connectAtMs` (PROTOCOL 5.1). */
   hasNewerConnection(clientId: ClientId, connectAtMs: number): boolean
+  /** Like `hasNewerConnection`, for the latest connection that has closed. */
+  hadNewerConnection(clientId: ClientId, connectAtMs: number): boolean
   /** Called when another node is asked to confirm its request. */
   expectConfirmation(clientId: ClientId): void
   /**
-   * Called when the confirmation arrives. True if a client has connected here since `expectConfirmation`, or if the current connection
+   * Called when the confirmation arrives. True if a client has connected here since `expectConfirmation`, or if its latest connection
    * is newer than the claimant's. `ageMs` counts back from `expectConfirmation`, because the confirmation may have been delayed too.
    */
   isConfirmationOutdated(clientId: ClientId, ageMs: number | undefined): boolean

@@ -46,3 +46,25 @@ describe('A Clean Start that was refused because its request was delayed', () =>
     assert.deepEqual(world.holdersOf('device'), ['node-0'])
   })
 })
+
+describe('A delayed Clean Start', () => {
+  for (const [delayedBy, from, to] of [
+    ['the store', STORE, 'node-1'],
+    ['a link', 'node-1', 'node-0'],
+  ] as const)
+    it(`does not end the session of a later connection that has closed, if ${delayedBy} delays it`, async () => {
+      const world = await ClusterWorld.start(1)
+      const first = await world.subscribe('device', 'node-0', 't')
+      first.disconnect()
+      world.conditions.slow(from, to, 1800)
+      const delayed = await world.connect('device', 'node-1', { cleanStart: true })
+      delayed.disableReconnect()
+      await world.clock.advance(1100)
+      const later = await world.connect('device', 'node-0')
+      later.disconnect()
+      await world.clock.advance(600)
+      world.conditions.slow(from, to, 0)
+      await world.clock.advance(15_000)
+      assert.deepEqual([world.holdersOf('device'), delayed.isConnected], [['node-0'], false])
+    })
+})

@@ -156,6 +156,10 @@ export class HeldSessions implements SessionHolder {
     return (current?.connectAtMs ?? -Infinity) - connectAtMs > CONCURRENT_CONNECT_MS
   }
 
+  hadNewerConnection(clientId: ClientId, connectAtMs: number): boolean {
+    return (this.loaded.get(clientId)?.lastConnectAtMs ?? -Infinity) - connectAtMs > CONCURRENT_CONNECT_MS
+  }
+
   expectConfirmation(clientId: ClientId): void {
     this.#unconfirmedRequests.delete(clientId)
     this.#unconfirmedRequests.set(clientId, { sinceMs: this.#services.clock.now(), hasConnected: false })
@@ -167,7 +171,9 @@ export class HeldSessions implements SessionHolder {
     if (request === undefined) return false
     this.#unconfirmedRequests.delete(clientId)
     if (request.hasConnected) return true
-    return ageMs !== undefined && this.hasNewerConnection(clientId, request.sinceMs - ageMs)
+    if (ageMs === undefined) return false
+    const connectAtMs = request.sinceMs - ageMs
+    return this.hasNewerConnection(clientId, connectAtMs) || this.hadNewerConnection(clientId, connectAtMs)
   }
 
   /** Returns the number of the tenant's sessions in the cluster. */

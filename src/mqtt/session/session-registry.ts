@@ -269,6 +269,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     if (isAttached) {
       session.detach()
       session.disconnectedAtMs = timeline.now()
+      session.lastConnectAtMs = connection.connectAtMs
     }
     this.wills.report(session, withWill ? 'offline' : 'cancelled')
     if (!isAttached) return

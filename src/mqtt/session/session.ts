@@ -39,6 +39,8 @@ export class Session extends SessionDelivery implements LocalDelivery {
   /** Seconds for which the session outlives its connection; 0 ends it with the connection. */
   expiryIntervalSeconds = 0
   disconnectedAtMs: number | undefined
+  /** When the CONNECT of the latest connection that has closed arrived, by `Clock.now`. It is not stored. */
+  lastConnectAtMs: number | undefined
   readonly subscriptions: SessionSubscriptions
   #publications: ClientPublications | undefined
   /** This node's earlier incarnations, newest first, set at its start. The session needs no further message of those above `arrivedAfter`. */

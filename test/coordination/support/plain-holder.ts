@@ -18,6 +18,7 @@ export function plainHolder(
       whenWillSettled: (_, action) => action(),
       expectConfirmation() {},
       hasNewerConnection: () => false,
+      hadNewerConnection: () => false,
       isConfirmationOutdated: () => false,
       unclaimed: () => [],
       isUnclaimed: () => false,
