@@ -38,6 +38,7 @@ export async function standaloneClaims(components: StandaloneClaimsComponents): 
       whenWillSettled: (_, action) => action(),
       expectConfirmation() {},
       hasNewerConnection: () => false,
+      hadNewerConnection: () => false,
       isConfirmationOutdated: () => false,
       unclaimed: () => [],
       isUnclaimed: () => false,
