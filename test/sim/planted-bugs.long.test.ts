@@ -153,7 +153,12 @@ const diskCases: readonly (readonly [bug: PlantedBug, seed: number, fault: numbe
 const smallDisks = { nodes: 3, minutes: 1, isRoaming: true, replicationFactor: 2, hasSmallDisks: true }
 
 /** Bugs that need small disks, but no fault. */
-const backlogCases: readonly (readonly [checker: string, bug: PlantedBug, complaint: RegExp])[] = [
+const backlogCases: readonly (readonly [
+  checker: string,
+  bug: PlantedBug,
+  complaint: RegExp,
+  seed?: number,
+])[] = [
   [
     'disk-share',
     'a session drops messages at half of its share',
@@ -164,11 +169,12 @@ const backlogCases: readonly (readonly [checker: string, bug: PlantedBug, compla
     'a session at its share drops its oldest messages',
     // It keeps only what was in flight when its client left.
     /never reached abandoned, which held \d{1,4} /,
+    3,
   ],
   ['work-is-done', 'a queue drops messages at its share', /was never completed in bulk/],
   ['disk-share', 'a queue drops messages at its share', /^connector export: .* never arrived/],
   ['disk-share', 'a session at its share refuses its publishers', /\(log\/1\) was refused/],
-  ['disk-share', 'a queue still refuses its publishers when it has room', /\(bulk\/\d\) was refused/],
+  ['disk-share', 'a queue still refuses its publishers when it has room', /\(bulk\/\d\) was refused/, 9],
 ]
 
 /** Bugs that need the loss workload. */
@@ -231,9 +237,9 @@ const planted: readonly Planted[] = [
     checker: 'losses-recorded',
     complaint,
   })),
-  ...backlogCases.map(([checker, bug, complaint]) => ({
+  ...backlogCases.map(([checker, bug, complaint, seed = 1]) => ({
     bug,
-    options: { ...smallDisks, seed: 1, keptFaults: [] },
+    options: { ...smallDisks, seed, keptFaults: [] },
     checker,
     complaint,
   })),
