@@ -69,7 +69,7 @@ export const processReuse = new BufferReuse(new SystemClock())
 const M_TRIM_THRESHOLD = -1
 const M_MMAP_THRESHOLD = -3
 
-/** Returns undefined if the operator has chosen other thresholds, if the C library is another one, or if FFI is unavailable. */
+/** Returns undefined if the operator has chosen other thresholds, if the C library is not glibc, or if FFI is unavailable. */
 export function loadMalloc(env = process.env): Malloc | undefined {
   if (
     Number(env['MALLOC_MMAP_THRESHOLD_']) !== LAUNCHER_THRESHOLDS.mmapBytes ||
