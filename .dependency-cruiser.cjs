@@ -25,7 +25,7 @@ const vendors = [
   { names: 'etcd3', only: '^coordination/etcd/' },
   { names: 'level|classic-level|abstract-level', only: '^src/storage/' },
   { names: 'fastify', only: '^src/admin/' },
-  { names: 'yargs', only: '^cli/' },
+  { names: 'yargs|@inquirer', only: '^cli/' },
   { names: 'mqtt-packet', only: '^src/(mqtt|connectors/bridges)/|^sim/clients/' },
   { names: 'pg|@platformatic', only: '^src/connectors/sinks/(postgres|kafka)-[a-z]+\\.ts$|^src/postgres/' },
   { names: '@marcbachmann|ajv|ajv-formats', only: '^src/rules/pipeline/' },

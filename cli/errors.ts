@@ -16,6 +16,14 @@ export class UsageError extends Error {
   }
 }
 
+/** The user has left a prompt, as with Ctrl-C. A prompt reads that key itself, so the process gets no SIGINT. */
+export class InterruptedError extends Error {
+  override readonly name = 'InterruptedError'
+}
+
+/** The status that a shell reports for a command that SIGINT has ended. */
+const INTERRUPTED_EXIT_CODE = 130
+
 export function setupFailed(message: string): GrapevineError {
   return new GrapevineError('SETUP_FAILED', message)
 }
@@ -34,6 +42,10 @@ export function reportError(error: unknown, command?: string): number {
   if (error instanceof UsageError) {
     say(`${error.message}  (${error.command} --help)`)
     return 2
+  }
+  if (error instanceof InterruptedError) {
+    say('interrupted; nothing was changed')
+    return INTERRUPTED_EXIT_CODE
   }
   if (error instanceof GrapevineError) {
     say(`${error.code}: ${error.message}`)

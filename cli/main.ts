@@ -13,7 +13,7 @@ import { overview, USAGE } from './overview.ts'
 
 const HELP_COLUMNS_MAX = 140
 
-/** Runs a command line and exits with 0 on success, 1 on failure, or 2 on a usage or configuration error. */
+/** Runs a command line and exits with 0 on success, 1 on failure, 2 on a usage or configuration error, or 130 if interrupted. */
 export async function main(args: readonly string[]): Promise<void> {
   let unwritten: Error | undefined
   process.stdout.on('error', error => {

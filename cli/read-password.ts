@@ -1,9 +1,7 @@
-import { createInterface } from 'node:readline/promises'
-import { Writable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { decodeText } from '../core/decode-text.ts'
 import { errorMessage } from '../core/errors.ts'
-import { UsageError } from './errors.ts'
+import { InterruptedError, UsageError } from './errors.ts'
 import { io } from './io.ts'
 
 /** Prompts twice without echo on a terminal; otherwise reads the first line of standard input. */
@@ -14,25 +12,20 @@ export async function readPassword(username: string): Promise<string> {
 }
 
 async function askTwice(username: string): Promise<string> {
-  const silence = new Writable({ write: (_chunk, _encoding, done) => done() })
-  const terminal = createInterface({ input: io().stdin, output: silence, terminal: true })
-  const gone = new Promise<never>((_resolve, reject) => {
-    terminal.once('close', () => reject(new Error('nothing was changed')))
-  })
-  const ask = async (question: string): Promise<string> => {
-    io().stderr.write(question)
-    const answer = await Promise.race([terminal.question(''), gone])
-    io().stderr.write('\n')
-    return answer
-  }
+  const password = await ask(`password for ${username}:`)
+  if ((await ask('repeat the password:')) !== password)
+    throw new Error('the passwords do not match; nothing was changed')
+  return password
+}
+
+async function ask(message: string): Promise<string> {
+  const { default: prompt } = await import('@inquirer/password')
+  // Only the real process has a terminal, and its stderr is a stream.
+  const streams = { input: io().stdin, output: io().stderr as NodeJS.WritableStream }
   try {
-    const password = await ask(`password for ${username}: `)
-    if ((await ask('repeat the password: ')) !== password)
-      throw new Error('the passwords do not match; nothing was changed')
-    return password
-  } finally {
-    gone.catch(() => undefined)
-    terminal.close()
+    return await prompt({ message, theme: { shortcuts: { toggleMask: null } } }, streams)
+  } catch (error) {
+    throw error instanceof Error && error.name === 'ExitPromptError' ? new InterruptedError() : error
   }
 }
 

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync } from 'node:fs'
 import { mkdtemp, readFile, rm, stat } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -48,5 +50,60 @@ describe('grapevine passwd', () => {
 
   it('rejects a user name with a colon', async () => {
     assert.match((await passwd([join(directory, 'x'), 'a:b'], 'secret\n'))[1], /has a colon/)
+  })
+
+  describe('on a terminal', () => {
+    const PROMPTS = ['password for alice:', 'repeat the password:']
+    const [CTRL_C, CTRL_T, BACKSPACE] = ['\x03', '\x14', '\x7f']
+
+    before(function () {
+      const { stdout } = spawnSync('script', ['--version'], { encoding: 'utf8' })
+      if (!/util-linux/.test(stdout)) this.skip()
+    })
+
+    /** Runs the command on a pseudo-terminal, and types each answer once its prompt has appeared. Only stderr is on the terminal. */
+    async function type(file: string, answers: readonly string[]) {
+      const env = {
+        ...cleanEnvironment(),
+        SHELL: '/bin/sh',
+        NODE: process.execPath,
+        CLI: grapevine,
+        FILE: file,
+      }
+      const command = 'exec "$NODE" "$CLI" passwd "$FILE" alice > "$FILE.stdout"'
+      const script = spawn('script', ['--quiet', '--return', '--command', command, '/dev/null'], { env })
+      let screen = ''
+      let typed = 0
+      script.stdout.setEncoding('utf8').on('data', (text: string) => {
+        screen += text
+        if (typed < answers.length && screen.includes(PROMPTS[typed]!)) script.stdin.write(answers[typed++])
+      })
+      await once(script, 'close')
+      return { code: script.exitCode, screen, stdout: await readFile(`${file}.stdout`, 'utf8') }
+    }
+
+    it('asks twice on stderr, and never shows the password', async () => {
+      const file = join(directory, 'typed')
+      // Ctrl-T is the key with which the prompt library would reveal the input.
+      const { code, screen, stdout } = await type(file, [`${CTRL_T}qü Zx${BACKSPACE}Z\r`, 'qü ZZ\r'])
+      assert.deepEqual([code, stdout], [0, `added alice to ${file}\n`])
+      assert.doesNotMatch(screen, /[qüZ*]/)
+      const hash = (await loadPasswords(file)).get('alice')
+      assert.ok(hash !== undefined && (await isPasswordOf(hash, Buffer.from('qü ZZ'))))
+    })
+
+    it('changes nothing if the passwords differ', async () => {
+      const file = join(directory, 'mistyped')
+      const { code, screen } = await type(file, ['secret\r', 'secert\r'])
+      assert.deepEqual([code, existsSync(file)], [1, false])
+      assert.match(screen, /the passwords do not match; nothing was changed/)
+    })
+
+    it('exits with 130 on Ctrl-C, and changes nothing', async () => {
+      const file = join(directory, 'interrupted')
+      const { code, screen, stdout } = await type(file, ['secret\r', `secret${CTRL_C}`])
+      assert.deepEqual([code, stdout, existsSync(file)], [130, '', false])
+      assert.match(screen, /interrupted; nothing was changed/)
+    })
   })
 })

@@ -74,6 +74,7 @@ describe('grapevine start', () => {
       '@platformatic/kafka',
       'pg',
       'undici',
+      '@inquirer/password',
     ])
       assert(!packages.has(name), name)
   })
