@@ -25,6 +25,7 @@ import { userPropertiesNamed } from '../../mqtt/wire/properties.ts'
 import { ClientConsumer, OFFSET_PROPERTY } from './client-consumer.ts'
 import { handleTopicAck, isClosedToClients } from './queue-publish.ts'
 import { QueueSession } from '../partition/queue-session.ts'
+import { disown } from '../placement/orphan-detection.ts'
 import type { QueueConnections } from '../consumers/queue-connections.ts'
 import type { DefaultDeadLetters } from '../default-dead-letters.ts'
 import type { QueueRecords } from '../queue-records.ts'
@@ -64,7 +65,7 @@ export class ClientQueues implements QueuePort {
 
   disown(clientId: ClientId): boolean {
     const session = this.#ports.sessionOf(clientId)
-    return session instanceof QueueSession && session.disown(this.#ports.epoch())
+    return session instanceof QueueSession && disown(session, this.#ports.epoch())
   }
 
   isDisowned(clientId: ClientId): boolean {

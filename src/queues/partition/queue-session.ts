@@ -66,7 +66,7 @@ const POSITIONS = 1_000_000
 export class QueueSession extends Session {
   /** The node's services, with the queue's limits in `options`. */
   declare readonly services: MqttServices
-  /** True if another node owns the partition of this name, and this session is kept only as an orphan. */
+  /** True if another node owns the partition of this name, and this session is kept only as an orphan (orphan-detection.ts). */
   isDisowned = false
   readonly #name: string
   readonly #declarations: QueueRecords
@@ -129,6 +129,16 @@ export class QueueSession extends Session {
 
   #declaration(): QueueDeclaration | undefined {
     return this.isDisowned ? undefined : this.#declarations.parts.get(this.#name)
+  }
+
+  /** False if this session is disowned, or no queue has a partition of its name. */
+  get isDeclared(): boolean {
+    return this.#declaration() !== undefined
+  }
+
+  /** The current declaration of the queue that this partition is named after. */
+  get declaredQueue(): QueueDeclaration | undefined {
+    return this.#declarations.get(this.#queueName)
   }
 
   /** Defers to the dispatcher, which delivers once per event loop turn. */
@@ -326,46 +336,10 @@ export class QueueSession extends Session {
    * True for an old partition that a resize has drained and removed, and whose session has yet to be ended. The declaration alone does not
    * prove the drain: in a restored coordination store, it may come from a node that never knew this partition.
    */
-  get #isReplaced(): boolean {
+  get isReplaced(): boolean {
     const part = this.declaredAs?.part
     if (part?.isOver !== true || this.#declaration() !== undefined) return false
-    return this.#declarations.get(this.#queueName)?.id === part.of.id
-  }
-
-  /**
-   * Called when another node owns the partition. Returns true if this session must be kept, because that node created its own partition
-   * in a replaced coordination store and lacks these messages. `epoch` is the store's current one.
-   */
-  disown(epoch: number): boolean {
-    const { declaredAs } = this
-    const queue = this.#declarations.get(this.#queueName)
-    if (declaredAs === undefined || queue === undefined) return false
-    const { id } = declaredAs.part?.of ?? declaredAs
-    const mayHaveLostRecord = this.token.epoch < epoch
-    // Even an empty partition may have forwards pending.
-    if (this.queue.size === 0 && !mayHaveLostRecord) return false
-    if (queue.former?.includes(id) === true) return false
-    if (id === queue.id) {
-      if (!mayHaveLostRecord) return false
-      // With an id of its own, the session is still recognized as an orphan after a restart.
-      const { part } = declaredAs
-      this.open({
-        ...declaredAs,
-        id: `${declaredAs.id}~`,
-        part: part && { ...part, of: { ...part.of, id: `${id}~` } },
-      })
-    }
-    this.isClaimed = false
-    return (this.isDisowned = true)
-  }
-
-  /** If this partition is orphaned (see orphaned-partitions.ts), the queue that now has its queue's name. */
-  get successor(): QueueDeclaration | undefined {
-    if (this.#declaration() !== undefined || this.declaredAs === undefined) return undefined
-    if (this.#isReplaced && this.queue.size === 0) return undefined
-    const { id } = this.declaredAs.part?.of ?? this.declaredAs
-    const queue = this.#declarations.get(this.#queueName)
-    return queue?.former?.includes(id) === true ? undefined : queue
+    return this.declaredQueue?.id === part.of.id
   }
 
   /** False if the publication belongs to another partition, or is being republished out of this queue. */
@@ -380,7 +354,7 @@ export class QueueSession extends Session {
     const current = this.#declaration() ?? declaredAs
     // Until it is orphaned, a partition of a rival resize keeps the share that its route announces.
     const declaration = current && declaredAs && areRivalResizes(declaredAs, current) ? declaredAs : current
-    return declaration === undefined || (!this.#isReplaced && isFor(declaration, publication))
+    return declaration === undefined || (!this.isReplaced && isFor(declaration, publication))
   }
 
   override mayRead(topic: string): boolean {

@@ -2,7 +2,7 @@
  * Moves the messages of orphaned partitions to their queue.
  *
  * A partition is orphaned if its queue was declared again or resized in a coordination store that had lost the latest declaration, and the
- * queue now has no partition of its name, or another node owns that one (`QueueSession.disown`). Nobody deleted its messages, so it passes
+ * queue now has no partition of its name, or another node owns that one (orphan-detection.ts). Nobody deleted its messages, so it passes
  * them on like a partition that a resize has replaced. Invariant: a message leaves only once the queue's current partitions exist and have
  * stored it.
  */

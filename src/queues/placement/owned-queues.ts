@@ -22,6 +22,7 @@ import { partitionRoute, queueOfPartition, sumCounters } from '../../../core/que
 import type { Publication } from '../../../core/publication.ts'
 import type { MqttServices } from '../../mqtt/mqtt-services.ts'
 import { deadLetterOf, lateMessageOf } from '../partition/dead-letter.ts'
+import { successorOf } from './orphan-detection.ts'
 import { OrphanedPartitions, type OrphanedPartitionsPorts } from './orphaned-partitions.ts'
 import type { Item } from '../partition/queue-consumers.ts'
 import { QueueDispatcher } from '../partition/queue-dispatcher.ts'
@@ -176,7 +177,8 @@ export class OwnedQueues {
         this.#detach(name, session)
       if (session.departure !== undefined) continue
       abandonTails(session, this.#ports.isRetired)
-      const { declaredAs, successor } = session
+      const { declaredAs } = session
+      const successor = successorOf(session)
       if (declaredAs !== undefined && successor !== undefined) {
         // A superseded session must be discarded instead: its messages have been delivered by a later owner.
         if (!session.mayBeStale) this.#orphans.advance(session, declaredAs, successor)
