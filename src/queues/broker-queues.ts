@@ -3,12 +3,9 @@ import { DefaultDeadLetters } from './default-dead-letters.ts'
 import { QueueRecords, type NewQueue } from './queue-records.ts'
 import type { Coordinator } from '../../coordination/coordinator.ts'
 import type { CoordinationContext } from '../../coordination/coordination-context.ts'
-import { decodeOwnership, type StoredOwnership } from '../../coordination/records/session-record.ts'
 import { QueueChannel } from './consumers/queue-channel.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
-import { limits } from '../../core/limits.ts'
-import { readsRetained } from '../../core/ports/bridges.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { Feature } from '../../core/ports/feature.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
@@ -28,9 +25,8 @@ import type { RemoteIndex } from '../../core/ports/routing.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import { within } from '../../core/promises.ts'
 import type { Publication } from '../../core/publication.ts'
-import { isDelay, SECOND_DELAY_CONNECTOR } from '../../core/queues/delay-queue.ts'
-import { queueClientId, queueNameOf, queuePrefix } from '../../core/queues/queue-names.ts'
-import { partitionBytesMax, partitionRoute, sumCounters } from '../../core/queues/queue-partitions.ts'
+import { queueClientId, queueNameOf } from '../../core/queues/queue-names.ts'
+import { partitionBytesMax, sumCounters } from '../../core/queues/queue-partitions.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import type { MqttServices } from '../mqtt/mqtt-services.ts'
 import type { MqttBroker } from '../mqtt/mqtt-broker.ts'
@@ -46,11 +42,13 @@ import { QueueSession } from './partition/queue-session.ts'
 import { QueueConnections } from './consumers/queue-connections.ts'
 import { republish, redrive, type RedrivePorts } from './consumers/redrive.ts'
 import { QueueResizer, type ResizerPorts } from './placement/queue-resizer.ts'
+import { MissingQueues } from './missing-queues.ts'
 import { perQueueMetrics } from './per-queue-metrics.ts'
 import { queueMetrics } from './queue-metrics.ts'
 import { updatedDeclaration } from './queue-update.ts'
 import { QueueUsage } from './queue-usage.ts'
 import { partitionBalancer } from './placement/partition-balancer.ts'
+import { PartitionLocator } from './placement/partition-locator.ts'
 import { RivalResizes } from './placement/rival-resizes.ts'
 import { reclaimCheck } from './placement/reclaim-watch.ts'
 import { sources, type PublishOrigin } from '../mqtt/publish-origin.ts'
@@ -90,6 +88,8 @@ export class BrokerQueues implements QueueControl, Feature {
   readonly #ports: QueuePorts
   readonly #usage: QueueUsage
   readonly #rivals: RivalResizes
+  readonly #locator: PartitionLocator
+  readonly #missing: MissingQueues
   #owned: OwnedQueues | undefined
   #resizer: QueueResizer | undefined
   #checkTimer: Timer | undefined
@@ -101,8 +101,6 @@ export class BrokerQueues implements QueueControl, Feature {
     if (this.#mqtt === undefined) throw new Error('the node has not joined')
     return (await this.#mqtt.publications.publishAndWait(message, origin)) === undefined
   }
-  /** Queues from the configuration that have not been declared yet. */
-  #missing: readonly QueueOptions[] = []
   readonly #loaded = Promise.withResolvers<true>()
   readonly #onKnown: (() => void)[] = []
 
@@ -113,7 +111,7 @@ export class BrokerQueues implements QueueControl, Feature {
       ...ports,
       onChanged: () => {
         this.#rivals.detectRestore()
-        this.#declareMissing()
+        this.#missing.declare()
         this.#changed()
         for (const listener of this.#onKnown) listener()
         this.#loaded.resolve(true)
@@ -121,11 +119,22 @@ export class BrokerQueues implements QueueControl, Feature {
     })
     const held = () => ports.mqtt().sessions.held
     this.#rivals = new RivalResizes({ records: this.records, epoch: coordinator.epoch, held })
+    this.#missing = new MissingQueues({
+      logger: ports.logger,
+      records: this.records,
+      declare: queue => this.#declare(queue),
+    })
+    this.#locator = new PartitionLocator({
+      ...ports,
+      records: this.records,
+      held,
+      isDisowned: clientId => this.clients.isDisowned(clientId),
+    })
     const links = new QueueChannel({ ...ports, channel: coordinator.channel })
     this.partitionConnections = new PartitionConnections({
       ...ports,
       links,
-      find: name => this.#find(name),
+      find: name => this.#locator.find(name),
       isDeleted: name => this.records.isKnown && !this.records.parts.has(name),
     })
     this.connector = new QueueConnections({
@@ -152,7 +161,7 @@ export class BrokerQueues implements QueueControl, Feature {
     })
     transport.addPeerListener({
       onPeerUp: () => {
-        if (this.records.isKnown) this.#declareMissing()
+        if (this.records.isKnown) this.#missing.declare()
       },
       onPeerDown: peer => {
         if (peer.nodeId !== nodeId) this.partitionConnections.linkDown(peer.nodeId)
@@ -182,18 +191,18 @@ export class BrokerQueues implements QueueControl, Feature {
   start(onReady: () => void): void {
     const { nodeId, clock, coordinator, barrier, configured } = this.#ports
     const mqtt = (this.#mqtt = this.#ports.mqtt())
-    this.#missing = configured.filter(({ name }) => !this.superseded.has(name))
+    this.#missing.configure(configured.filter(({ name }) => !this.superseded.has(name)))
     this.#owned = new OwnedQueues({
       clock,
       nodeId,
       services: { ownership: coordinator.ownership, barrier },
       sessions: mqtt.sessions,
       queues: this.records,
-      candidates: () => this.#candidates(),
-      canOwn: (member, declaration) => this.#canOwn(member, declaration),
+      candidates: () => this.#locator.candidates(),
+      canOwn: (member, declaration) => this.#locator.canOwn(member, declaration),
       offer: (clientId, to) => coordinator.ownership.offer(clientId, to),
       ownerOf: async clientId => {
-        const owner = await this.#ownerOf(clientId)
+        const owner = await this.#locator.ownerOf(clientId)
         return owner === undefined || coordinator.knownNodes.isRetired(owner) ? undefined : owner
       },
       isRetired: id => coordinator.knownNodes.isRetired(id) && !this.#ports.transport.isUp(id),
@@ -241,11 +250,11 @@ export class BrokerQueues implements QueueControl, Feature {
       clock,
       ...this.#ports.routing,
       queues: () => this.records.all(),
-      candidates: () => this.#candidates(),
-      canOwn: (member, declaration) => this.#canOwn(member, declaration),
+      candidates: () => this.#locator.candidates(),
+      canOwn: (member, declaration) => this.#locator.canOwn(member, declaration),
       misplaced: () =>
         [...this.records.parts.values()].filter(
-          part => !this.#canOwn(nodeId, part) && this.statusOf(part.name) !== undefined,
+          part => !this.#locator.canOwn(nodeId, part) && this.statusOf(part.name) !== undefined,
         ),
       migrate: async (partition, to) => this.#owned?.migrate(partition, to),
     })
@@ -254,17 +263,17 @@ export class BrokerQueues implements QueueControl, Feature {
       coordinator,
       partitions: () =>
         [...this.records.parts.keys()].flatMap(name => mqtt.sessions.held.get(queueClientId(name)) ?? []),
-      recordOf: clientId => this.#recordOf(clientId),
+      recordOf: clientId => this.#locator.recordOf(clientId),
       onSurrendered: () => this.#changed(),
     })
     this.#checkTimer = clock.repeat(CHECK_INTERVAL_MS, () => {
-      this.#declareMissing()
+      this.#missing.declare()
       this.#resizer?.check()
       checkReclaims()
       this.#usage.check()
       if (!mqtt.sessions.isDraining) rebalance()
     })
-    this.#declareMissing()
+    this.#missing.declare()
   }
 
   /** True once this node publishes to the new partitions of every resized ordered queue, or its wait at startup has timed out. */
@@ -272,27 +281,9 @@ export class BrokerQueues implements QueueControl, Feature {
     return this.#resizer?.isReady() ?? false
   }
 
-  /** Resolves to true if the queue is declared, and this node routes messages to all its current partitions. */
-  async isRouted(name: string): Promise<boolean> {
-    const queue = this.records.get(name)
-    if (queue === undefined) return false
-    const { remote } = this.#ports.routing
-    const { held } = this.#ports.mqtt().sessions
-    const topic = `${queuePrefix(name)}any`
-    for (const partition of this.records.partsOf(name)) {
-      if (partition.part !== undefined && partition.part.resizeNumber !== (queue.resizeNumber ?? 0)) continue
-      const clientId = queueClientId(partition.name)
-      const session = this.clients.isDisowned(clientId) ? undefined : held.get(clientId)
-      // A partition that was restored from disk stores messages even before it is opened.
-      if (session?.subscriptions.get(`${queuePrefix(name)}#`) !== undefined) continue
-      const route = partitionRoute(partition)
-      if (remote.matchParts(topic).some(({ group }) => group === route)) continue
-      // These nodes are sent the queue's messages, but perhaps for a consumer group, or only because their interest is unknown.
-      const targets = [...(route === undefined ? remote.match(topic) : remote.unknownNodes)]
-      const owner = targets.length === 0 ? undefined : await this.#ownerOf(clientId).catch(() => undefined)
-      if (owner === undefined || !targets.includes(owner)) return false
-    }
-    return true
+  /** See `PartitionLocator.isRouted`. */
+  isRouted(name: string): Promise<boolean> {
+    return this.#locator.isRouted(name)
   }
 
   stop(): void {
@@ -331,18 +322,9 @@ export class BrokerQueues implements QueueControl, Feature {
     return this.#owned?.statusOf(partition)
   }
 
-  /** Returns the drain target for a session: `preferred`, unless the session is a connector partition that only another target can run. */
+  /** See `PartitionLocator.drainTarget`. */
   drainTarget(clientId: string, preferred: NodeId, targets: readonly NodeId[]): NodeId {
-    const declaration = this.records.parts.get(queueNameOf(clientId) ?? '')
-    if (declaration === undefined) return preferred
-    return [preferred, ...targets].find(target => this.#canOwn(target, declaration)) ?? preferred
-  }
-
-  /** A bridge or a link needs a member with a retained index of its own. Other queues stay off dedicated index workers. */
-  #canOwn(member: NodeId, { connector }: QueueDeclaration): boolean {
-    const { retainedRole, isDedicated } =
-      this.#ports.coordinator.members.find(({ nodeId }) => nodeId === member) ?? {}
-    return readsRetained(connector) ? retainedRole === undefined : isDedicated !== true
+    return this.#locator.drainTarget(clientId, preferred, targets)
   }
 
   async declare(options: QueueOptions): ReturnType<QueueControl['declare']> {
@@ -399,14 +381,6 @@ export class BrokerQueues implements QueueControl, Feature {
     return isDeleted
   }
 
-  #candidates(): readonly NodeId[] {
-    const { coordinator, transport, nodeId } = this.#ports
-    return coordinator.members
-      .filter(member => member.state === 'ready')
-      .filter(member => member.nodeId === nodeId || transport.capabilities.wasLinked(member.nodeId))
-      .map(member => member.nodeId)
-  }
-
   #incarnations(): readonly Incarnation[] | undefined {
     const { members, unseen } = this.#ports.coordinator
     return unseen.list.length > 0 ? undefined : members.map(({ incarnation }) => incarnation)
@@ -417,38 +391,6 @@ export class BrokerQueues implements QueueControl, Feature {
     this.#resizer?.check()
     this.connector.refresh()
     this.partitionConnections.attachAll()
-  }
-
-  /** Declares each configured queue once per start: a deleted queue stays deleted until a node that configures it starts. */
-  #declareMissing(): void {
-    for (const { name, connector } of this.#missing) {
-      const stored = this.records.get(name)
-      if (stored === undefined || (stored.connector === undefined) === (connector === undefined)) continue
-      const [kind, other] = connector === undefined ? ['queue', 'connector'] : ['connector', 'queue']
-      const message = `a configured ${kind} was not created, because a ${other} has its name; rename it, or delete the ${other}`
-      this.#ports.logger.error(message, { event: 'connector.name-conflict', queue: name })
-    }
-    const missing = this.#missing.filter(({ name }) => this.records.get(name) === undefined)
-    this.#missing = []
-    for (const queue of missing) {
-      if (isDelay(queue.connector) && this.declared().some(({ connector }) => isDelay(connector))) {
-        const message = `a configured connector was not created, because ${SECOND_DELAY_CONNECTOR}; give it the name of the existing one`
-        this.#ports.logger.error(message, { event: 'delay.second-connector', queue: queue.name })
-        continue
-      }
-      void this.#declare(queue).then(
-        outcome => {
-          if (outcome !== 'full') return
-          this.#ports.logger.error(
-            `a configured queue or connector was not created, because the cluster has reached its limit of ${limits.queuesMax} queues; delete unused queues, then restart the node`,
-            { event: 'queue.limit-reached', queue: queue.name },
-          )
-        },
-        () => {
-          this.#missing = [...this.#missing, queue]
-        },
-      )
-    }
   }
 
   look(name: string, messagesMax: number): readonly QueueMessage[] | undefined {
@@ -475,22 +417,5 @@ export class BrokerQueues implements QueueControl, Feature {
   get #redrivePorts(): RedrivePorts {
     const { clock, webhooks } = this.#ports
     return { connector: this.connector, webhooks, publish: this.#publish, wait: ms => pause(clock, ms) }
-  }
-
-  async #find(name: string): Promise<NodeId | undefined> {
-    const { nodeId, transport } = this.#ports
-    if (!this.records.parts.has(name)) return undefined
-    const owner = await this.#ownerOf(queueClientId(name))
-    if (owner === undefined || owner === nodeId) return owner
-    return transport.isUp(owner) ? owner : undefined
-  }
-
-  async #ownerOf(clientId: string): Promise<NodeId | undefined> {
-    return (await this.#recordOf(clientId))?.node
-  }
-
-  async #recordOf(clientId: string): Promise<StoredOwnership | undefined> {
-    const { entry } = await this.#ports.store.get(this.#ports.keys.session(clientId))
-    return entry && decodeOwnership(entry)
   }
 }
