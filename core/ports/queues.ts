@@ -164,8 +164,11 @@ export interface QueuePause {
   readonly nodeIds: NodeId[]
 }
 
-/** `failed`: a connector's destination kept failing without blaming the message, so the connector tries it again later. */
-export type DeadLetterReason = 'rejected' | 'failed' | 'attempts-max' | 'deliveries-max'
+/**
+ * `failed`: a connector's destination kept failing without blaming the message, so the connector tries it again later. `too-large`: the
+ * message exceeded the Maximum Packet Size of every consumer for `ackTimeoutMs`.
+ */
+export type DeadLetterReason = 'rejected' | 'failed' | 'attempts-max' | 'deliveries-max' | 'too-large'
 
 export interface DeadLetterOrigin {
   /** The queue that dead-lettered the message. */
@@ -250,8 +253,8 @@ export interface QueueMessage {
   readonly deadLetter?: DeadLetterOrigin | undefined
 }
 
-/** A consumer's verdict on a message: acknowledge, retry, or reject as unprocessable. */
-export type Outcome = 'done' | 'again' | 'reject'
+/** A consumer's verdict on a message: acknowledge, retry, or reject as unprocessable. With `too-large`, the consumer never received it. */
+export type Outcome = 'done' | 'again' | 'reject' | 'too-large'
 
 /** Identifies a message in an acknowledgement. */
 export interface MessageRef {
@@ -350,7 +353,9 @@ export type QueueFrame =
   | ({
       readonly type: 'answer'
       readonly attachmentId: number
-      readonly answer: Outcome
+      readonly answer: Exclude<Outcome, 'too-large'>
+      /** Qualifies `again`. It is not an answer of its own, because release 0.7.0 removes the message after an unknown answer. */
+      readonly isTooLarge?: true | undefined
       readonly error?: string | undefined
     } & MessageRef)
   /**

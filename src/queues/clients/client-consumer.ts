@@ -123,11 +123,9 @@ function attemptProperty(attempt: number): Uint8Array {
   return encodeUserProperty('attempt', String(attempt))
 }
 
-/**
- * Maps a PUBACK reason code to an outcome. An undefined `reasonCode` means that the message is too large for this client; it is
- * retried, since another client may accept it.
- */
-function outcomeOf(reasonCode: number = reason.packetTooLarge): Outcome {
+/** Maps a PUBACK reason code to an outcome. See `DeliveryOwner.answered`. */
+function outcomeOf(reasonCode: number | undefined): Outcome {
+  if (reasonCode === undefined) return 'too-large'
   if (reasonCode < 0x80) return 'done'
   return reasonCode === reason.payloadFormatInvalid ? 'reject' : 'again'
 }

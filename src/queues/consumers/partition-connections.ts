@@ -192,8 +192,10 @@ export class PartitionConnections {
       if (outcome === 'done' && consumer.start === undefined)
         this.#pendingAcks.add(name, delivery, clock.now())
       const { queueId, position } = delivery
+      const answer =
+        outcome === 'too-large' ? ({ answer: 'again', isTooLarge: true } as const) : { answer: outcome }
       if (owner !== undefined)
-        links.send(owner, { type: 'answer', attachmentId, queueId, position, answer: outcome, error })
+        links.send(owner, { type: 'answer', attachmentId, queueId, position, ...answer, error })
     }
   }
 
@@ -264,7 +266,8 @@ export class PartitionConnections {
         break
       }
       case 'answer': {
-        const { queueId, position, answer: outcome, error } = frame
+        const { queueId, position, error } = frame
+        const outcome = frame.isTooLarge === true ? 'too-large' : frame.answer
         const consumer = this.#remote.get(key)
         if (consumer === undefined) break
         this.#open.get(consumer.queue)?.settle(consumer, { queueId, position }, outcome, error)

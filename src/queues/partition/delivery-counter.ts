@@ -5,7 +5,7 @@
  * the count. If no consumer can then take the message, the count is decremented again.
  */
 import { metadataOf, withMetadata } from './message-metadata.ts'
-import type { Item } from './queue-consumers.ts'
+import type { Item, QueueConsumers } from './queue-consumers.ts'
 import type { QueueSession } from './queue-session.ts'
 
 export class DeliveryCounter {
@@ -21,8 +21,17 @@ export class DeliveryCounter {
     return this.#pending.length
   }
 
-  get firstPending(): Item | undefined {
-    return this.#pending[0]?.item
+  isPending(item: Item): boolean {
+    return this.#pending.some(pending => pending.item === item)
+  }
+
+  /** True if a consumer can take another delivery; by default, of a new message. The pending deliveries use credit too. */
+  hasCredit(consumers: Pick<QueueConsumers, 'nextAvailable' | 'freeCredit'>, item?: Item): boolean {
+    const first = this.#pending[0]?.item
+    // The consumers of an oversized message reserve their credit for it.
+    if (first === undefined || item?.oversize !== undefined)
+      return consumers.nextAvailable(item) !== undefined
+    return item?.isLast !== true && !first.isLast && this.#pending.length < consumers.freeCredit
   }
 
   count(item: Item): void {
@@ -46,7 +55,8 @@ export class DeliveryCounter {
   }
 
   #add(item: Item, change: 1 | -1): number {
-    const deliveries = metadataOf(item.publication).deliveries + change
+    // An update may have set `deliveriesMax` after the delivery that is now undone.
+    const deliveries = Math.max(0, metadataOf(item.publication).deliveries + change)
     item.publication = withMetadata(item.publication, { deliveries })
     return this.#session.rewrite(item.position, item.publication)
   }

@@ -33,9 +33,9 @@ export class PartitionMonitor {
   status(): Omit<QueueStatus, 'name' | 'partition' | 'nodeId' | 'isRouted' | 'revision'> {
     const { queue, droppedCount } = this.#session
     let [again, parked] = [0, 0]
-    for (const { isDue, isParked } of this.#state.unheldItems()) {
-      if (isDue) again++
+    for (const { isDue, isParked, oversize } of this.#state.unheldItems()) {
       if (isParked) parked++
+      else if (isDue || oversize !== undefined) again++
     }
     return {
       oldestMs: queue.size === 0 ? undefined : this.#oldestMs(),

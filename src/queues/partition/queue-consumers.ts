@@ -39,6 +39,15 @@ export interface Item extends Delivery {
   isParked: boolean
   /** True while the message is being transferred to the dead-letter queue or, after a resize, to the new partitions. */
   isLeaving: boolean
+  /** Set once the message has exceeded a consumer's Maximum Packet Size. */
+  oversize: Oversize | undefined
+}
+
+export interface Oversize {
+  /** The consumers for which the message is too large. */
+  readonly refusedBy: WeakSet<Consumer>
+  /** The total time for which the partition had consumers, and the message was too large for all of them. */
+  unfitMs: number
 }
 
 export function itemOf(declaration: QueueDeclaration, position: number, publication: Publication): Item {
@@ -61,6 +70,7 @@ export function itemOf(declaration: QueueDeclaration, position: number, publicat
     isDue: false,
     isParked: false,
     isLeaving: false,
+    oversize: undefined,
   }
 }
 
@@ -74,6 +84,8 @@ export interface Consumer {
   readonly held: OrderedInflightTable<Item>
   /** Positions of the deliveries that still await a response although the consumer no longer holds them, as after a timeout. */
   readonly released: number[]
+  /** The waiting oversized messages that may fit this consumer. While there are any, it gets no other messages. */
+  readonly untried: Set<Item>
   announcedCredit: number
   /** Start of the timeout for the oldest held message. */
   sinceMs: number
@@ -86,6 +98,11 @@ export interface Consumer {
   isExclusive: boolean
 }
 
+/** The properties of a message that restrict the choice of its consumer. */
+type Requirements = Pick<Item, 'isLast' | 'oversize'>
+
+const NEW_MESSAGE: Requirements = { isLast: false, oversize: undefined }
+
 export class QueueConsumers {
   readonly #declaration: () => Pick<QueueDeclaration, 'inflightMax'>
   all: readonly Consumer[] = []
@@ -96,10 +113,18 @@ export class QueueConsumers {
     this.#declaration = declaration
   }
 
-  add(consumer: QueueConsumer): void {
+  add(consumer: QueueConsumer): Consumer {
     const flags = { hasResponded: false, isSilent: false, isCreditRequested: false, isExclusive: false }
     const counts = { announcedCredit: consumer.credit, released: [], sinceMs: 0 }
-    this.all = [...this.all, { consumer, held: new OrderedInflightTable(), ...counts, ...flags }]
+    const added: Consumer = {
+      consumer,
+      held: new OrderedInflightTable(),
+      untried: new Set(),
+      ...counts,
+      ...flags,
+    }
+    this.all = [...this.all, added]
+    return added
   }
 
   /** An announcement of unchanged credit means that the consumer has responded to another partition, so its timeout here restarts. */
@@ -121,27 +146,39 @@ export class QueueConsumers {
     this.all = []
   }
 
-  /** Returns the next consumer, round robin, that can take a message. With `mustBeIdle` it must hold no other. */
-  nextAvailable(mustBeIdle = false): Consumer | undefined {
+  /** Returns the next consumer, round robin, that can take the message; by default, a new one. */
+  nextAvailable(message: Requirements = NEW_MESSAGE): Consumer | undefined {
     const { inflightMax } = this.#declaration()
     for (let step = 0; step < this.all.length; step++) {
       const index = (this.#next + step) % this.all.length
       const found = this.all[index] as Consumer
-      if (this.#freeCreditOf(found, inflightMax) <= 0 || (mustBeIdle && this.#countOf(found) > 0)) continue
+      if (!this.canTake(found, message, inflightMax)) continue
       this.#next = index
       return found
     }
     return undefined
   }
 
+  canTake(
+    found: Consumer,
+    { isLast, oversize }: Requirements,
+    inflightMax = this.#declaration().inflightMax,
+  ): boolean {
+    if (oversize === undefined ? found.untried.size > 0 : oversize.refusedBy.has(found)) return false
+    return this.#freeCreditOf(found, inflightMax) > 0 && !(isLast && this.#countOf(found) > 0)
+  }
+
   get heldCount(): number {
     return this.all.reduce((sum, { held }) => sum + held.size, 0)
   }
 
-  /** Number of messages that all consumers together can take now. */
+  /** Number of new messages that all consumers together can take now. */
   get freeCredit(): number {
     const { inflightMax } = this.#declaration()
-    return this.all.reduce((sum, found) => sum + Math.max(0, this.#freeCreditOf(found, inflightMax)), 0)
+    return this.all.reduce(
+      (sum, found) => sum + (found.untried.size > 0 ? 0 : this.#freeCreditOf(found, inflightMax)),
+      0,
+    )
   }
 
   #freeCreditOf(found: Consumer, inflightMax: number): number {
@@ -155,7 +192,7 @@ export class QueueConsumers {
 
   /** Returns false if no consumer took the message. */
   deliver(item: Item, nowMs: number): boolean {
-    const found = this.nextAvailable(item.isLast)
+    const found = this.nextAvailable(item)
     if (found === undefined) return false
     this.#next++
     if (!found.consumer.deliver(item)) return false

@@ -3,7 +3,8 @@
  *
  * The dispatcher acts as the client of the queue's session, where a message stays in flight until it is finished. First attempts go out in
  * order (per key in an ordered queue), after retries that are due. Invariant: a message in flight is with one consumer, is parked for
- * transfer, is scheduled in `#retries`, or waits for an earlier message of its key or for the commit of its delivery count.
+ * transfer, is scheduled in `#retries`, waits in `#oversized`, or waits for an earlier message of its key or for the commit of its delivery
+ * count. An oversized message stays in `#oversized` during that commit.
  */
 import { migrationPauseOf } from './migration-pause.ts'
 import type { NodeId } from '../../../core/ids.ts'
@@ -27,20 +28,18 @@ import type { Qos0Outcome, SessionClient } from '../../mqtt/session/session-clie
 import { DeliveryCounter } from './delivery-counter.ts'
 import { KeyOrder } from './key-order.ts'
 import { metadataOf } from './message-metadata.ts'
+import { OversizedMessages } from './oversized-messages.ts'
 import { PartitionMonitor } from './partition-monitor.ts'
 import { QueueReaders, type ReadersPorts } from './queue-readers.ts'
 import type { QueueSession } from './queue-session.ts'
 import { RetrySchedule } from './retry-schedule.ts'
+import { UnheldMessages } from './unheld-messages.ts'
 import { itemOf, QueueConsumers, retryDelayMs, type Consumer, type Item } from './queue-consumers.ts'
 import { OrderedInflightTable } from '../../mqtt/session/inflight-table.ts'
 
 const SWEEP_MS = 1000
 const TIMED_OUT = 'no acknowledgement within ackTimeoutMs'
 const IN_FLIGHT_MAX = 1_000_000
-/** A queue stops reading ahead when the messages that wait for a retry or a transfer take this much memory. Its partitions share it. */
-const UNHELD_BYTES_MAX = 64 * 1024 * 1024
-/** The memory that a message in flight takes beyond its `queuedBytes`, roughly. */
-const ITEM_OVERHEAD_BYTES = 1024
 /** An ordered queue stops reading ahead when this many messages wait for an earlier message with the same key. */
 const BLOCKED_MAX = 1000
 /** Most messages that a replaced or orphaned partition passes on at a time, and most refused transfers that a sweep repeats. */
@@ -71,9 +70,9 @@ export class QueueDispatcher implements SessionClient {
   readonly #declaration: () => QueueDeclaration
   readonly #items = new OrderedInflightTable<Item>()
   readonly #retries = new RetrySchedule()
-  /** The position from which the next sweep repeats refused transfers. */
-  #repeatFrom = 0
   readonly #consumers: QueueConsumers
+  readonly #unheld: UnheldMessages
+  readonly #oversized: OversizedMessages
   /** Schedules one delivery round for the end of this event loop turn. */
   readonly #wake: () => void
   /** The time at which the current delivery round began. */
@@ -92,11 +91,13 @@ export class QueueDispatcher implements SessionClient {
     this.#ports = ports
     this.#wake = oncePerTurn(ports.clock, () => this.#runRound())
     this.#consumers = new QueueConsumers(ports.declaration)
+    this.#unheld = new UnheldMessages(session, this.#items, this.#consumers, ports.declaration)
+    this.#oversized = new OversizedMessages(this.#consumers)
     this.#counter = new DeliveryCounter(session)
     this.#readers = new QueueReaders(session, ports)
     this.monitor = new PartitionMonitor(session, ports.totals, {
       items: this.#items,
-      unheldItems: () => this.#unheldItems(),
+      unheldItems: () => this.#unheld.values(),
       consumers: this.#consumers,
       readers: this.#readers,
       pause: () => this.#pause,
@@ -113,7 +114,7 @@ export class QueueDispatcher implements SessionClient {
       this.#readers.add(consumer, consumer.start)
       return
     }
-    this.#consumers.add(consumer)
+    this.#oversized.consumerAdded(this.#consumers.add(consumer))
     this.#wake()
   }
 
@@ -149,9 +150,12 @@ export class QueueDispatcher implements SessionClient {
       consumer.hasResponded = true
     }
     // A late success counts even if another consumer has the message by now. Other late responses are ignored.
-    if (outcome !== 'again' && outcome !== 'reject' && outcome !== 'failed') {
+    if (outcome !== 'again' && outcome !== 'reject' && outcome !== 'failed' && outcome !== 'too-large') {
       if (item !== undefined) this.#complete(item, outcome)
-    } else if (consumer !== undefined && item?.holder === consumer) this.#refuse(item, outcome, error)
+    } else if (consumer !== undefined && item?.holder === consumer) {
+      if (outcome === 'too-large') this.#passOn(item, consumer, error)
+      else this.#refuse(item, outcome, error)
+    }
     if (consumer !== undefined && isOwn) this.#consumers.responded(consumer, position)
     this.#wake()
   }
@@ -205,10 +209,11 @@ export class QueueDispatcher implements SessionClient {
     this.#consumers.restartTimeouts(this.#nowMs)
     this.#deliverCounted()
     this.#deliverRetries()
+    if (this.#mayDeliver)
+      this.#oversized.offerAll(item => !this.#counter.isPending(item) && this.#retry(item))
     this.monitor.count('expired', this.session.send())
     if (this.#counter.pendingCount > 0) this.awaitStore()
-    const isBacklogged = this.#mayDeliver && part !== undefined && this.#isWaiting
-    if (isBacklogged && this.#consumers.nextAvailable() === undefined)
+    if (this.#mayDeliver && part !== undefined && this.#lacksCredit)
       this.#consumers.requestCredit(this.#ports.nodeId)
     this.#mayDeliver = false
     this.#readers.wake()
@@ -219,9 +224,11 @@ export class QueueDispatcher implements SessionClient {
     return migrationPauseOf(this.session) ?? (isHeld ? { reason: 'resize', nodeIds: [] } : undefined)
   }
 
-  /** True if a message waits in the session or a retry is due. */
-  get #isWaiting(): boolean {
-    return this.session.queue.waitingCount > 0 || (this.#retries.first?.dueMs ?? Infinity) <= this.#nowMs
+  /** True if a message is ready for delivery, and no consumer has credit for it. */
+  get #lacksCredit(): boolean {
+    const isWaiting =
+      this.session.queue.waitingCount > 0 || (this.#retries.first?.dueMs ?? Infinity) <= this.#nowMs
+    return (isWaiting && this.#consumers.nextAvailable() === undefined) || this.#oversized.hasUntried
   }
 
   /**
@@ -236,24 +243,16 @@ export class QueueDispatcher implements SessionClient {
   }
 
   canSendAcknowledged(): boolean {
-    if (!this.#mayDeliver || this.#order.blockedCount >= BLOCKED_MAX || this.#isClogged) return false
+    if (!this.#mayDeliver || this.#order.blockedCount >= BLOCKED_MAX || this.#unheld.isClogged) return false
     // The last delivery that `deliveriesMax` allows needs an idle consumer, so no new messages are sent while such a delivery is due.
     const retry = this.#retries.first
     const isRetryWaiting = retry !== undefined && retry.isLast && retry.dueMs <= this.#nowMs
     if (this.#successorQueue !== undefined) return this.#items.size < TRANSFERS_MAX
-    if (!isRetryWaiting && this.#hasCredit(false)) return true
+    if (!isRetryWaiting && this.#counter.hasCredit(this.#consumers)) return true
     // Messages that have expired or reached `deliveriesMax` need no consumer to leave the queue.
     const publication = this.session.queue.peek()?.publication
     if (publication === undefined) return false
     return this.session.isExpired(publication) || this.#isExhausted({ publication })
-  }
-
-  /** True if too many messages have failed. Their size is estimated from that of all messages in flight. */
-  get #isClogged(): boolean {
-    const { size } = this.#items
-    const itemBytes = ITEM_OVERHEAD_BYTES + this.session.queue.inflightBytes / Math.max(1, size)
-    const bytesMax = UNHELD_BYTES_MAX / (this.#declaration().part?.count ?? 1)
-    return size * itemBytes >= bytesMax && (size - this.#consumers.heldCount) * itemBytes >= bytesMax
   }
 
   sendUnacknowledged(): Qos0Outcome {
@@ -305,16 +304,24 @@ export class QueueDispatcher implements SessionClient {
     this.#items.clear()
     this.#counter.clear()
     this.#retries.clear()
+    this.#oversized.clear()
   }
 
   #deliverRetries(): void {
     while (this.#mayDeliver) {
       const item = this.#retries.first
       if (item === undefined || item.dueMs > this.#nowMs) return
-      if (this.session.isExpired(item.publication)) this.#complete(item, 'expired')
-      else if (this.#offer(item)) this.#retries.remove(item)
-      else return
+      if (item.oversize !== undefined) this.#oversized.add(item, item.oversize)
+      else if (!this.#retry(item)) return
+      this.#retries.remove(item)
     }
+  }
+
+  /** Like `#offer`, for a message that may have expired while it waited. */
+  #retry(item: Item): boolean {
+    if (!this.session.isExpired(item.publication)) return this.#offer(item)
+    this.#complete(item, 'expired')
+    return true
   }
 
   /** Starts a delivery, or dead-letters a message at `deliveriesMax`. Returns false if no consumer can take it. */
@@ -323,25 +330,24 @@ export class QueueDispatcher implements SessionClient {
     // The final delivery goes to a consumer that holds no other message of this partition. Otherwise this message could be dead-lettered
     // because one of those crashed the consumer.
     item.isLast = deliveriesMax !== undefined && metadataOf(item.publication).deliveries + 1 >= deliveriesMax
-    if (deliveriesMax === undefined) return this.#consumers.deliver(item, this.#nowMs)
+    if (deliveriesMax === undefined) return this.#deliver(item)
     if (this.#isExhausted(item)) this.#deadLetter(item, 'deliveries-max')
-    else if (this.#hasCredit(item.isLast)) this.#counter.count(item)
+    else if (this.#counter.hasCredit(this.#consumers, item)) this.#counter.count(item)
     else return false
     return true
   }
 
-  /** True if a consumer can take another delivery. Messages that wait for the commit of their delivery count use credit too. */
-  #hasCredit(isLast: boolean): boolean {
-    const { pendingCount, firstPending } = this.#counter
-    if (firstPending === undefined) return this.#consumers.nextAvailable(isLast) !== undefined
-    return !isLast && !firstPending.isLast && pendingCount < this.#consumers.freeCredit
+  #deliver(item: Item): boolean {
+    const isDelivered = this.#consumers.deliver(item, this.#nowMs)
+    if (isDelivered) this.#oversized.remove(item)
+    return isDelivered
   }
 
   /** Delivers the messages whose delivery count has been committed. */
   #deliverCounted(): void {
     for (let item; (item = this.#counter.takeCommitted()) !== undefined;) {
       if (this.#items.get(item.position) !== item) continue
-      if (this.#mayDeliver && this.#consumers.deliver(item, this.#nowMs)) continue
+      if (this.#mayDeliver && this.#deliver(item)) continue
       this.#counter.uncount(item)
       this.#schedule(item, item.isLast ? DECLINED_MS : 0)
     }
@@ -368,8 +374,17 @@ export class QueueDispatcher implements SessionClient {
     }
   }
 
+  /** Leaves a message that was too large for its consumer to the others. That was neither an attempt nor a delivery. */
+  #passOn(item: Item, consumer: Consumer, error: string | undefined): void {
+    item.error = error
+    this.#consumers.release(item)
+    if (this.#declaration().deliveriesMax !== undefined) this.#counter.uncount(item)
+    this.#oversized.refusedBy(item, consumer)
+  }
+
   #deadLetter(item: Item, reason: DeadLetterReason): void {
     item.reason = reason
+    this.#oversized.remove(item)
     this.#transfer(item, this.#deadLetterQueue)
   }
 
@@ -411,6 +426,7 @@ export class QueueDispatcher implements SessionClient {
     const wasSent = item.holder !== undefined && (how === 'full' || how === 'purged')
     this.#consumers.release(item)
     this.#retries.remove(item)
+    this.#oversized.remove(item)
     this.#releaseKey(item)
     this.#items.delete(item.position)
     if (how === 'done') this.monitor.countDone(item.publication)
@@ -428,23 +444,15 @@ export class QueueDispatcher implements SessionClient {
     if (next !== undefined) this.#schedule(next, 0)
   }
 
-  /** Yields the messages in flight that no consumer has. A delay connector holds all its messages, which then cost no time. */
-  *#unheldItems(): Iterable<Item> {
-    if (this.#items.size === this.#consumers.heldCount) return
-    for (const item of this.#items.values()) if (item.holder === undefined) yield item
-  }
-
-  /** Discards the expired messages in flight that are neither with a consumer nor being transferred. */
   #expire(): void {
-    const expired = [...this.#unheldItems()].filter(
-      ({ isLeaving, publication }) => !isLeaving && this.session.isExpired(publication),
-    )
+    const expired = this.#unheld.expired()
     // Completing an item schedules the next one of its key, which `#complete` then removes again if it has expired too.
     this.#retries.removeAll(expired)
     for (const item of expired) this.#complete(item, 'expired')
   }
 
   #schedule(item: Item, delayMs: number): void {
+    this.#oversized.remove(item)
     this.#retries.add(item, this.#ports.clock.now() + delayMs)
   }
 
@@ -460,7 +468,7 @@ export class QueueDispatcher implements SessionClient {
     const nowMs = this.#ports.clock.now()
     this.monitor.countDrops()
     this.#expire()
-    const { ackTimeoutMs, ackTopics, connector } = this.#declaration()
+    const { ackTimeoutMs, ackTopics, connector, deadLetters } = this.#declaration()
     for (const consumer of connector === undefined ? this.#consumers.all : []) {
       if (ackTopics === true) {
         for (const item of [...consumer.held.values()])
@@ -475,20 +483,16 @@ export class QueueDispatcher implements SessionClient {
       this.#refuse(oldest, 'again', TIMED_OUT)
       this.#requeue(consumer)
     }
+    if (deadLetters !== undefined)
+      for (const item of this.#oversized.age(SWEEP_MS, ackTimeoutMs)) this.#deadLetter(item, 'too-large')
     this.#repeatTransfers()
     this.#wake()
   }
 
-  /** The parked messages take turns, so that those which are always refused delay no others. */
   #repeatTransfers(): void {
     const hasLimits = (this.#successorQueue ?? this.#declaration().deadLetters) !== undefined
-    const parked = [...this.#unheldItems()].filter(
-      ({ isParked, isLeaving, position }) => isParked && !isLeaving && position >= this.#repeatFrom,
-    )
-    this.#repeatFrom = parked[TRANSFERS_MAX]?.position ?? 0
-    for (const item of parked.slice(0, TRANSFERS_MAX)) {
-      if (!hasLimits && (item.reason === 'attempts-max' || item.reason === 'deliveries-max'))
-        this.#unpark(item)
+    for (const item of this.#unheld.nextParked(TRANSFERS_MAX)) {
+      if (!hasLimits && item.reason !== 'rejected' && item.reason !== 'failed') this.#unpark(item)
       else this.#transfer(item, this.#successorQueue ?? this.#deadLetterQueue)
     }
   }

@@ -16,7 +16,7 @@ const statusSchema = z.object({
   messages: z.number().describe('Messages that have not been acknowledged.'),
   bytes: z.number(),
   inflight: z.number().describe('Messages in flight to consumers.'),
-  again: z.number().describe('Negatively acknowledged messages that await a retry.'),
+  again: z.number().describe('Messages that await a retry, or a consumer that accepts their size.'),
   parked: z.number().describe('Dead letters that the dead-letter queue has not accepted yet.'),
   consumers: z.array(
     z.object({
@@ -108,7 +108,7 @@ const queuesSchema = responseSchema('Every durable queue of the cluster.', {
 
 const originSchema = z.object({
   source: z.string().describe('The queue that dead-lettered the message, webhook/NAME or mqtt3/refused.'),
-  reason: z.string().describe('rejected, failed, attempts-max or deliveries-max.'),
+  reason: z.string().describe('rejected, failed, attempts-max, deliveries-max or too-large.'),
   error: z
     .string()
     .optional()
