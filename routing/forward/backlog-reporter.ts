@@ -10,7 +10,7 @@ import { limits } from '../../core/limits.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { LocalMatch, SharedTarget } from '../../core/ports/routing.ts'
 import type { Publication } from '../../core/publication.ts'
-import { encodeText, frameKind } from '../wire/forward-codec.ts'
+import { encodeText, frameKind } from '../wire/forward-frames.ts'
 import { reportedBytes, sharedFilter } from './peer-backlogs.ts'
 import type { ForwarderComponents } from './forward-context.ts'
 

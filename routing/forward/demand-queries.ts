@@ -12,7 +12,7 @@ import {
   type DemandQuery,
   type Verdict,
 } from '../wire/demand-codec.ts'
-import { frameKind } from '../wire/forward-codec.ts'
+import { frameKind } from '../wire/forward-frames.ts'
 import { findGroup } from '../index/find-group.ts'
 import type { ForwarderComponents } from './forward-context.ts'
 

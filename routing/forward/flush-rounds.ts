@@ -11,7 +11,7 @@ import type { NodeId } from '../../core/ids.ts'
 import { oncePerTurn } from '../../core/once-per-turn.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { ControlRelay } from '../../core/ports/control-relay.ts'
-import { decodePosition, encodePosition, frameKind } from '../wire/forward-codec.ts'
+import { decodePosition, encodePosition, frameKind } from '../wire/forward-frames.ts'
 import type { ForwardPeer } from './forward-peer.ts'
 import type { ForwarderComponents } from './forward-context.ts'
 

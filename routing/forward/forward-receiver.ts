@@ -13,14 +13,12 @@ import type { BackPressure, PendingForward, HeldPublisher, HoldFilters } from '.
 import type { Publication } from '../../core/publication.ts'
 import {
   decodePublish,
-  encodePosition,
   expires,
-  frameKind,
-  PACKETS_OFFSET,
   stampPublish,
   traceContextOf,
   type ForwardedPublish,
 } from '../wire/forward-codec.ts'
+import { encodePosition, frameKind, PACKETS_OFFSET } from '../wire/forward-frames.ts'
 import { encodeHold } from '../wire/hold-codec.ts'
 import { BacklogReporter } from './backlog-reporter.ts'
 import { DeferredForwards, type DeferredForward } from './deferred-forwards.ts'

@@ -4,7 +4,7 @@ import { limits } from '../../core/limits.ts'
 import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { SharedTarget } from '../../core/ports/routing.ts'
 import { FilterTable } from '../index/filter-table.ts'
-import { decodeFilter, frameKind } from '../wire/forward-codec.ts'
+import { decodeFilter, frameKind } from '../wire/forward-frames.ts'
 
 const BYTES_PER_LEVEL = 64
 const REPORTED = {}

@@ -3,26 +3,18 @@
  *
  * QoS 0 is sent or dropped. QoS ≥ 1 is numbered per peer, queued (in memory, or in the peer's outbox while it is lagging or offline), and
  * retransmitted in order on every new link until it is accepted, redispatched or dropped. The receiver delivers each sequence once and
- * accepts it after its journal commits. `ForwardPeers` manages the peers. Invariant: unless the forwarder is stopped first, each
- * `Acceptance.expect` is matched by exactly one `settle`: when the publication is accepted by the peer, appended to the outbox,
- * redispatched, or dropped and counted.
+ * accepts it after its journal commits. This class passes frames, link changes and commits to `ForwardSender`, `ForwardReceiver` and
+ * `ForwardPeers`, which manages the peers.
+ *
+ * Invariant: unless the forwarder is stopped first, each `Acceptance.expect` is matched by exactly one `settle`: when the publication is
+ * accepted by the peer, appended to the outbox, redispatched, or dropped and counted.
  */
 import type { ClientId, Incarnation, NodeId } from '../../core/ids.ts'
 import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import type { Acceptance, PendingForward, Forwarder, SharedTarget } from '../../core/ports/routing.ts'
-import type { PlainPacket, Publication } from '../../core/publication.ts'
-import { isForQueue } from '../local-router.ts'
-import {
-  decodePosition,
-  decodePublish,
-  encodePublish,
-  forgetFrame,
-  frameKind,
-  hasPackets,
-  headOfPackets,
-  isPublish,
-  stampPublish,
-} from '../wire/forward-codec.ts'
+import type { Publication } from '../../core/publication.ts'
+import { decodePublish, isPublish, stampPublish } from '../wire/forward-codec.ts'
+import { decodePosition, forgetFrame, frameKind, hasPackets } from '../wire/forward-frames.ts'
 import { isDemandFrame } from '../wire/demand-codec.ts'
 import { decodeHold } from '../wire/hold-codec.ts'
 import { isOrderFrame } from '../wire/order-codec.ts'
@@ -33,17 +25,16 @@ import { ForwardPeers, type ForwardMember } from './forward-peers.ts'
 import { newForwarderStats } from './forwarder-stats.ts'
 import { FlushRounds } from './flush-rounds.ts'
 import { ForwardReceiver } from './forward-receiver.ts'
+import { ForwardSender } from './forward-sender.ts'
 import { HeldForwards } from './held-forwards.ts'
 import { ACCEPT_BOUNDS, LatencyHistogram } from '../../core/latency-histogram.ts'
 import { LaggingPeers } from './lagging-peers.ts'
-import type { OutgoingForward } from './outgoing-forwards.ts'
 import type { OutboxLimits, Undelivered } from './peer-queue.ts'
 import { PeerBacklogs } from './peer-backlogs.ts'
 import { PendingForwards } from './pending-forwards.ts'
 import { PublisherNames } from './publisher-names.ts'
 import { Qos0Order } from './qos0-order.ts'
 import type { UndeliveredListener } from '../index/shared-groups.ts'
-import type { TracePoint } from '../trace/trace-point.ts'
 import { TracedAcceptance } from '../trace/traced-publication.ts'
 
 export class PeerForwarder implements Forwarder {
@@ -57,26 +48,22 @@ export class PeerForwarder implements Forwarder {
   readonly demand: DemandQueries
   readonly flushes: FlushRounds
   readonly order: Qos0Order
-  /** `peers.byId`, cached because every publication reads it. */
+  /** `peers.byId`, cached because every frame reads it. */
   readonly #byId: ReadonlyMap<NodeId, ForwardPeer>
   readonly #components: ForwarderComponents
   readonly #lagging: LaggingPeers
+  readonly #sender: ForwardSender
   readonly #pendingForwards: PendingForwards
   /** Incarnations whose link is up, including those not yet known as members. */
   readonly #links = new Map<NodeId, Incarnation>()
   readonly #writableListeners: (() => void)[] = []
   #onUndelivered: UndeliveredListener = () => undefined
   #onTrace: (from: NodeId, frame: Uint8Array) => boolean = () => true
-  readonly #point: TracePoint
   #isStopped = false
-  /** The publication that is encoded in `#frame`. The frame is reused, since a publication often goes to several peers in a row. */
-  #encoded: Publication | undefined
-  #frame: Uint8Array = new Uint8Array(0)
 
   constructor(components: ForwarderComponents, options: OutboxLimits) {
     this.#components = components
     const { transport, journal } = components
-    this.#point = components.local.point
     this.publishers = new PublisherNames(transport)
     this.backlogs = new PeerBacklogs(transport, components.secret)
     this.demand = new DemandQueries(components)
@@ -84,7 +71,7 @@ export class PeerForwarder implements Forwarder {
     const context = { ...components, stats: this.stats, latency: this.acceptLatency }
     this.peers = new ForwardPeers(context, options, {
       onRefilled: peer => {
-        this.#sendWaiting(peer)
+        this.#sender.sendWaiting(peer)
         this.flushes.answer(peer)
         peer.updateFull()
       },
@@ -97,10 +84,11 @@ export class PeerForwarder implements Forwarder {
     })
     this.#byId = this.peers.byId
     this.#lagging = new LaggingPeers(context, options.acceptTimeoutMs, peer => this.peers.makeDurable(peer))
+    this.#sender = new ForwardSender(context, this.peers, this.publishers, this.#lagging)
     this.flushes = new FlushRounds(components, this.#byId)
     this.order = new Qos0Order(components, this.#byId)
     this.#pendingForwards = new PendingForwards({ ...context, receiver: this.receiver }, this.#byId, peer =>
-      this.#added(peer, undefined),
+      this.#sender.added(peer, undefined),
     )
     transport.onFrame('forward', (from, frame) => this.#onFrame(from, frame))
     components.relay?.onFrame('forward', (from, frame) => this.#onRelayed(from, frame))
@@ -166,6 +154,7 @@ export class PeerForwarder implements Forwarder {
   /** Stops sending and receiving. Outboxes stay on disk for the next incarnation. */
   stop(): void {
     this.#isStopped = true
+    this.#sender.stop()
     this.peers.stop()
     this.receiver.stop()
     this.flushes.stop()
@@ -180,7 +169,7 @@ export class PeerForwarder implements Forwarder {
    * the message is dropped and counted.
    */
   forward(nodeId: NodeId, publication: Publication, acceptance: Acceptance | undefined): void {
-    this.#forwardTo(nodeId, publication, undefined, acceptance, 0)
+    this.#sender.forwardTo(nodeId, publication, undefined, acceptance, 0)
   }
 
   /**
@@ -195,7 +184,7 @@ export class PeerForwarder implements Forwarder {
     acceptance: Acceptance | undefined,
     attempt: number,
   ): void {
-    this.#forwardTo(nodeId, publication, target, acceptance, attempt)
+    this.#sender.forwardTo(nodeId, publication, target, acceptance, attempt)
   }
 
   /** True if forwards to that node go to its outbox, because it is lagging or offline. */
@@ -230,124 +219,6 @@ export class PeerForwarder implements Forwarder {
     if (!this.#isStopped) this.#pendingForwards.takeOver(self, publisher, forwards, acceptance)
   }
 
-  #forwardTo(
-    nodeId: NodeId,
-    publication: Publication,
-    target: SharedTarget | undefined,
-    acceptance: Acceptance | undefined,
-    attempt: number,
-  ): void {
-    const peer = this.#byId.get(nodeId)
-    if (peer === undefined || peer.presence === 'forgotten' || this.#isStopped) return
-    if (publication.qos === 0) peer.hasSentQos0 = peer.probes.isNeeded = true
-    const { current } = this.#point
-    if (current === undefined) {
-      const { packet } = publication
-      if (packet !== undefined && target === undefined) {
-        this.#forwardPacket(nodeId, packet, publication.publisher)
-        return
-      }
-      const frame = target === undefined ? this.#encode(publication) : encodePublish(publication, target)
-      this.#forward(peer, publication, target, frame, acceptance, attempt)
-      return
-    }
-    const traced = current.forward(nodeId, publication, target, acceptance)
-    const before = this.stats.sent
-    this.#forward(peer, publication, target, traced.frame, traced.acceptance, attempt)
-    if (publication.qos === 0) traced.done(this.stats.sent > before)
-  }
-
-  /** Forwards the client's packet verbatim, which avoids encoding here and most decoding at the peer. */
-  #forwardPacket(nodeId: NodeId, { bytes, start, end, isVersion5 }: PlainPacket, publisher: ClientId): void {
-    const head = headOfPackets(isVersion5)
-    const { transport } = this.#components
-    if (
-      this.publishers.announce(nodeId, publisher) &&
-      transport.sendPiece(nodeId, 'forward', head, bytes, start, end)
-    )
-      this.stats.sent++
-    else this.stats.dropped++
-  }
-
-  #forward(
-    peer: ForwardPeer,
-    { qos, expiresAtMs, publisher }: Publication,
-    target: SharedTarget | undefined,
-    frame: Uint8Array,
-    acceptance: Acceptance | undefined,
-    attempt: number,
-  ): void {
-    if (qos === 0) {
-      const { nodeId } = peer
-      stampPublish(frame, 0, this.#remainingMs(expiresAtMs))
-      if (
-        this.publishers.announce(nodeId, publisher) &&
-        this.#components.transport.send(nodeId, 'forward', frame)
-      )
-        this.stats.sent++
-      else this.stats.dropped++
-      return
-    }
-    // Outbox records migrate with the publisher that they name (PROTOCOL 5.5). Shared subscriptions are unordered, so theirs name none.
-    const isOrdered = target === undefined || isForQueue(target)
-    peer.queue.add(frame, expiresAtMs, acceptance, attempt, isOrdered ? publisher : '')
-    this.#added(peer, acceptance)
-  }
-
-  #added(peer: ForwardPeer, acceptance: Acceptance | undefined): void {
-    this.#sendWaiting(peer)
-    this.#lagging.watch(peer)
-    peer.updateFull()
-    if (!peer.isFull) return
-    this.stats.heldBack++
-    acceptance?.onFull?.()
-  }
-
-  #encode(publication: Publication): Uint8Array {
-    if (this.#encoded !== publication) {
-      this.#encoded = publication
-      this.#frame = encodePublish(publication)
-    }
-    return this.#frame
-  }
-
-  #remainingMs(expiresAtMs: number | undefined): number {
-    return expiresAtMs === undefined ? 0 : Math.max(0, expiresAtMs - this.#components.timeline.now())
-  }
-
-  #sendWaiting(peer: ForwardPeer): void {
-    if (this.#isStopped) return
-    if (peer.presence === 'forgotten') this.peers.empty(peer)
-    else if (peer.isResumed) this.#send(peer)
-  }
-
-  #send(peer: ForwardPeer): void {
-    const { transport } = this.#components
-    const { nodeId, queue } = peer
-    if (queue.isDurable && peer.held?.isPaused === true) return
-    for (let next = queue.outgoing.next; next !== undefined; next = queue.outgoing.next) {
-      if (next.gate !== undefined && !this.#maySend(peer, next)) return
-      stampPublish(next.frame, next.sequence, this.#remainingMs(next.expiresAtMs))
-      if (!this.publishers.announce(nodeId, next.publisher)) return
-      if (!transport.send(nodeId, 'forward', next.frame)) return
-      this.stats.sent++
-      if (next.frame[0] === frameKind.tracedPublish) this.#point.tracer?.sent(next.frame)
-      queue.outgoing.advance()
-    }
-    if (queue.isDurable) queue.refill()
-  }
-
-  /**
-   * False until the entry's QoS 2 PUBLISH is recorded on disk. If this node forwarded it before that and crashed, the client's resend would
-   * get a new id, and the peer would deliver the message twice.
-   */
-  #maySend(peer: ForwardPeer, entry: OutgoingForward): boolean {
-    peer.isHeldBack = (entry.gate?.sendAfter ?? 0) > this.#components.journal.committed
-    if (peer.isHeldBack) this.peers.awaitingCommit.add(peer)
-    else entry.gate = undefined
-    return !peer.isHeldBack
-  }
-
   #onPeerUp({ nodeId, incarnation }: PeerAddress): void {
     this.#links.set(nodeId, incarnation)
     this.#sendResume(nodeId)
@@ -375,7 +246,7 @@ export class PeerForwarder implements Forwarder {
     const peer = this.#byId.get(nodeId)
     if (peer === undefined) return
     this.#sendResume(nodeId)
-    this.#sendWaiting(peer)
+    this.#sender.sendWaiting(peer)
     this.receiver.sendAccepts()
     this.flushes.ask(peer)
     this.flushes.answer(peer)
@@ -431,7 +302,7 @@ export class PeerForwarder implements Forwarder {
     }
     if (kind === frameKind.go) {
       peer.held?.release(sequence)
-      this.#sendWaiting(peer)
+      this.#sender.sendWaiting(peer)
       return true
     }
     if (kind === frameKind.flush) return this.flushes.onFlush(peer, sequence)
@@ -446,7 +317,7 @@ export class PeerForwarder implements Forwarder {
       this.order.resumed(peer)
       this.flushes.ask(peer)
     }
-    this.#sendWaiting(peer)
+    this.#sender.sendWaiting(peer)
     this.flushes.answer(peer)
     peer.updateFull()
     return true
@@ -475,7 +346,7 @@ export class PeerForwarder implements Forwarder {
     if (awaitingCommit.size === 0) return
     for (const peer of awaitingCommit) {
       peer.queue.onCommitted(upTo)
-      if (peer.queue.isDurable || peer.isHeldBack) this.#sendWaiting(peer)
+      if (peer.queue.isDurable || peer.isHeldBack) this.#sender.sendWaiting(peer)
       if (!peer.queue.needsCommits && !peer.isHeldBack) awaitingCommit.delete(peer)
     }
   }

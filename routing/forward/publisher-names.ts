@@ -5,7 +5,7 @@
  */
 import type { ClientId, NodeId } from '../../core/ids.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
-import { decodePublisher, encodeText, frameKind } from '../wire/forward-codec.ts'
+import { decodePublisher, encodeText, frameKind } from '../wire/forward-frames.ts'
 
 export class PublisherNames {
   readonly #transport: Pick<PeerTransport, 'send'>

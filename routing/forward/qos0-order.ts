@@ -9,7 +9,7 @@
 import type { ClientId, NodeId } from '../../core/ids.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { PublisherOrder } from '../../core/ports/routing.ts'
-import { decodePosition, encodePosition, frameKind } from '../wire/forward-codec.ts'
+import { decodePosition, encodePosition, frameKind } from '../wire/forward-frames.ts'
 import { decodeStalledLink, encodeStalledLink } from '../wire/order-codec.ts'
 import type { ForwarderComponents } from './forward-context.ts'
 import type { ForwardPeer } from './forward-peer.ts'

@@ -3,7 +3,7 @@ import { ByteReader, malformed } from '../../core/byte-reader.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
 import type { SharedTarget } from '../../core/ports/routing.ts'
 import type { BacklogEntry } from '../../core/shared-members.ts'
-import { frameKind } from './forward-codec.ts'
+import { frameKind } from './forward-frames.ts'
 
 /** Describes waiting messages of one shared subscription. */
 export interface DemandQuery extends SharedTarget {

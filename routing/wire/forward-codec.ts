@@ -1,5 +1,5 @@
 /**
- * Encodes and decodes the frames of the "forward" channel (WIRE.md).
+ * Encodes and decodes a forward: the PUBLISH frame of the "forward" channel (WIRE.md).
  *
  * One encoded PUBLISH can serve several peers: the sequence and remaining expiry time are at fixed offsets and are stamped
  * before each send. Input is untrusted: every length is checked.
@@ -10,42 +10,16 @@ import type { MessageId, Publication, RetainedStamp } from '../../core/publicati
 import type { TraceContext } from '../../core/ports/tracing.ts'
 import type { QoS } from '../../core/qos.ts'
 import { eligibility, type Eligibility } from '../../core/shared-members.ts'
-
-/** Kinds 1 and 18 are reserved. */
-export const frameKind = {
-  accept: 2,
-  resume: 3,
-  publish: 4,
-  forget: 5,
-  refuse: 6,
-  tracedPublish: 7,
-  trace: 8,
-  flush: 9,
-  flushed: 10,
-  /** QoS 0 publications as verbatim MQTT 3.1.1 packets. */
-  packets: 11,
-  packets5: 12,
-  /** Asks the sender of a forwarded publication to pause its publisher. A `go` frame withdraws the request. */
-  hold: 13,
-  go: 14,
-  /** The client id of the publications that follow on the link. */
-  publisher: 15,
-  /** Asks the peer to refuse new messages for a subscription. A `hasSpace` frame withdraws the request. */
-  noSpace: 16,
-  hasSpace: 17,
-  /** Asks which waiting messages of a shared subscription the members on the peer could take. A `demand` frame responds. */
-  askDemand: 20,
-  /** Like `askDemand`, but asks whether any member, connected or not, has space for orphaned messages. */
-  askSpace: 21,
-  demand: 19,
-  /** Follows QoS 0 forwards on the link. A `probed` frame confirms that they have been delivered. */
-  probe: 22,
-  probed: 23,
-  /** Asks the peer to send `discard` to a third node, which has not confirmed a probe. */
-  stalled: 24,
-  /** Asks the peer to drop a third node's QoS 0 forwards until that node's probe arrives. */
-  discard: 25,
-} as const
+import { frameKind } from './forward-frames.ts'
+import {
+  decodeText,
+  readUint16,
+  readUint32,
+  readUint64,
+  writeUint16,
+  writeUint32,
+  writeUint64,
+} from './frame-fields.ts'
 
 const QOS_MASK = 0b0000_0011
 const RETAIN = 0b0000_0100
@@ -67,8 +41,6 @@ const SPAN_ID_BYTES = 8
 const CONTEXT_BYTES = TRACE_ID_BYTES + SPAN_ID_BYTES
 const NO_BYTES = new Uint8Array(0)
 const TWO_32 = 2 ** 32
-
-const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 /**
  * Encodes a PUBLISH frame for the shared subscriptions or durable queue that `target` selects or, without it, for ordinary subscribers.
@@ -337,14 +309,6 @@ function readText(frame: Uint8Array, at: number): string | undefined {
   return end <= frame.length ? decodeText(frame.subarray(at + 2, end)) : undefined
 }
 
-function decodeText(bytes: Uint8Array): string | undefined {
-  try {
-    return decoder.decode(bytes)
-  } catch {
-    return undefined
-  }
-}
-
 /** Returns the end offset of the string at `at`, or NaN if its length prefix is truncated. */
 function textEnd(frame: Uint8Array, at: number): number {
   return at + 2 + (frame[at] as number) * 256 + (frame[at + 1] as number)
@@ -365,99 +329,6 @@ function readPair(frame: Uint8Array, at: number): readonly [number, number] | un
   return first > 0 && second > 0 ? [first, second] : undefined
 }
 
-const packetsHead = Uint8Array.of(frameKind.packets)
-const packets5Head = Uint8Array.of(frameKind.packets5)
-
-/** Returns the header of a PACKETS frame, one shared array per MQTT version. Verbatim client packets follow it. */
-export function headOfPackets(isVersion5: boolean): Uint8Array {
-  return isVersion5 ? packets5Head : packetsHead
-}
-
-export const PACKETS_OFFSET = 1
-
-/** True for a PACKETS frame of either MQTT version. */
-export function hasPackets(frame: Uint8Array): boolean {
-  return frame[0] === frameKind.packets || frame[0] === frameKind.packets5
-}
-
-/** FORGET: the sender's incarnation is leaving and holds no sessions. */
-export function forgetFrame(): Uint8Array {
-  return Uint8Array.of(frameKind.forget)
-}
-
-const POSITION_BYTES = 9
-
-type PositionKind = 'accept' | 'resume' | 'refuse' | 'flush' | 'flushed' | 'go' | 'probe' | 'probed'
-
-/**
- * Encodes a frame that carries one number: a cumulative sequence (ACCEPT, RESUME), a single sequence (REFUSE, GO)
- * or a token (FLUSH, FLUSHED, PROBE, PROBED).
- */
-export function encodePosition(kind: (typeof frameKind)[PositionKind], sequence: number): Uint8Array {
-  const frame = new Uint8Array(POSITION_BYTES)
-  frame[0] = kind
-  writeUint64(frame, 1, sequence)
-  return frame
-}
-
-/** Inverse of `encodePosition`. Returns undefined if the frame is malformed. */
-export function decodePosition(frame: Uint8Array): number | undefined {
-  return frame.length === POSITION_BYTES ? readUint64(frame, 1) : undefined
-}
-
 function readExpiry(frame: Uint8Array): number {
   return readUint16(frame, EXPIRY_OFFSET) * TWO_32 + readUint32(frame, EXPIRY_OFFSET + 2)
-}
-
-function readUint16(bytes: Uint8Array, at: number): number {
-  return ((bytes[at] as number) << 8) | (bytes[at + 1] as number)
-}
-
-function writeUint16(bytes: Uint8Array, at: number, value: number): void {
-  bytes[at] = value >>> 8
-  bytes[at + 1] = value
-}
-
-function writeUint32(bytes: Uint8Array, at: number, value: number): void {
-  bytes[at] = value >>> 24
-  bytes[at + 1] = value >>> 16
-  bytes[at + 2] = value >>> 8
-  bytes[at + 3] = value
-}
-
-function readUint32(bytes: Uint8Array, at: number): number {
-  return (
-    (bytes[at] as number) * 2 ** 24 +
-    (((bytes[at + 1] as number) << 16) | ((bytes[at + 2] as number) << 8) | (bytes[at + 3] as number))
-  )
-}
-
-function writeUint64(bytes: Uint8Array, at: number, value: number): void {
-  writeUint32(bytes, at, Math.floor(value / TWO_32))
-  writeUint32(bytes, at + 4, value % TWO_32)
-}
-
-function readUint64(bytes: Uint8Array, at: number): number {
-  return readUint32(bytes, at) * TWO_32 + readUint32(bytes, at + 4)
-}
-
-/** Encodes a frame that carries one string: a client id (PUBLISHER) or a filter (NO_SPACE, HAS_SPACE). */
-export function encodeText(
-  kind: (typeof frameKind)['publisher' | 'noSpace' | 'hasSpace'],
-  text: string,
-): Uint8Array {
-  const frame = Buffer.allocUnsafe(1 + Buffer.byteLength(text))
-  frame[0] = kind
-  frame.write(text, 1)
-  return frame
-}
-
-/** Returns undefined if the filter is empty or not UTF-8. */
-export function decodeFilter(frame: Uint8Array): string | undefined {
-  return frame.length === 1 ? undefined : decodeText(frame.subarray(1))
-}
-
-/** Returns undefined if the client id is not UTF-8, or exceeds 65,535 bytes, the limit in MQTT and in stored records. */
-export function decodePublisher(frame: Uint8Array): string | undefined {
-  return frame.length - 1 > 0xffff ? undefined : decodeText(frame.subarray(1))
 }

@@ -1,7 +1,7 @@
 /** The HOLD frame (WIRE.md). */
 import { decode, encode, list, struct, text, uint64, type ValueOf } from '../../core/byte-layout.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
-import { frameKind } from './forward-codec.ts'
+import { frameKind } from './forward-frames.ts'
 
 export type Hold = ValueOf<typeof layout>
 const layout = struct({ sequence: uint64, filters: list(text) })

@@ -1,7 +1,7 @@
 /** The frames that keep QoS 0 messages in order (WIRE.md). */
 import { decode, encode, struct, text, uint64, type ValueOf } from '../../core/byte-layout.ts'
 import { ByteWriter } from '../../core/byte-writer.ts'
-import { frameKind } from './forward-codec.ts'
+import { frameKind } from './forward-frames.ts'
 
 /** The other end of a stalled link, and the probe that follows the overtaken forwards on that link. */
 type StalledLink = ValueOf<typeof layout>

@@ -10,7 +10,7 @@ import { listOf, objectOf, oneOf, optional, requiredFields, where } from '../../
 import type { FinishedSpan, SpanAttributes, TraceRequest } from '../../core/ports/tracing.ts'
 import { limits } from '../../core/limits.ts'
 import { topicFilterFault } from '../../core/topic.ts'
-import { frameKind } from './forward-codec.ts'
+import { frameKind } from './forward-frames.ts'
 
 export type TraceMessage =
   | ({ readonly type: 'start'; readonly name: string } & TraceRequest)

@@ -3,7 +3,8 @@ import type { StoreOperation } from '../../core/ports/storage/store.ts'
 import type { Publication } from '../../core/publication.ts'
 import { encodeDeltas, EXACT_CHANGE_BYTES, ExactChanges } from '../../gossip/wire/delta-codec.ts'
 import { encodeApplied, encodeDigest, encodeStreamedDelta } from '../../gossip/wire/interest-frame-codec.ts'
-import { encodePosition, encodePublish, frameKind } from '../../routing/wire/forward-codec.ts'
+import { encodePublish } from '../../routing/wire/forward-codec.ts'
+import { encodePosition, frameKind } from '../../routing/wire/forward-frames.ts'
 import { encodeRetainedFrame, type EncodedEntry } from '../../routing/wire/retained-frame-codec.ts'
 import {
   encodeControl,

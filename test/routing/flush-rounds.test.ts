@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
-import { frameKind } from '../../routing/wire/forward-codec.ts'
+import { frameKind } from '../../routing/wire/forward-frames.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { CountedAcceptance, ForwardingNode, publication } from './support/forwarding-node.ts'
 

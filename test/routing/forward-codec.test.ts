@@ -3,12 +3,8 @@ import * as fc from 'fast-check'
 import type { Publication } from '../../core/publication.ts'
 import { eligibility } from '../../core/shared-members.ts'
 import { everyGroup, everyGroupBut } from '../../routing/index/every-group.ts'
-import {
-  decodePosition,
-  decodePublish,
-  encodePublish,
-  stampPublish,
-} from '../../routing/wire/forward-codec.ts'
+import { decodePublish, encodePublish, stampPublish } from '../../routing/wire/forward-codec.ts'
+import { decodePosition } from '../../routing/wire/forward-frames.ts'
 
 const publication = fc.record({
   topic: fc.string({ unit: 'grapheme', minLength: 1, maxLength: 40 }).filter(text => text.isWellFormed()),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { generate } from 'mqtt-packet'
-import { headOfPackets } from '../../routing/wire/forward-codec.ts'
+import { headOfPackets } from '../../routing/wire/forward-frames.ts'
 import type { Publication } from '../../core/publication.ts'
 import { PlainPacketDecoder } from '../../src/mqtt/wire/plain-packet-decoder.ts'
 import { limits } from '../../core/limits.ts'

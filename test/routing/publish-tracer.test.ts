@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
-import { encodePublish, decodePublish, frameKind, traceContextOf } from '../../routing/wire/forward-codec.ts'
+import { encodePublish, decodePublish, traceContextOf } from '../../routing/wire/forward-codec.ts'
+import { frameKind } from '../../routing/wire/forward-frames.ts'
 import { PublishTracer } from '../../routing/trace/publish-tracer.ts'
 import { decodeTrace, encodeTrace } from '../../routing/wire/trace-codec.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { generate } from 'mqtt-packet'
-import { frameKind, encodeText } from '../../routing/wire/forward-codec.ts'
+import { frameKind, encodeText } from '../../routing/wire/forward-frames.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import type { Publication } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'

@@ -6,7 +6,7 @@ import type { LocalSubscription, RemoteGroup, SharedGroup } from '../../core/por
 import type { QoS } from '../../core/qos.ts'
 import { FIRST_WILL_NUMBER } from '../../core/publication.ts'
 import { eligibility } from '../../core/shared-members.ts'
-import { frameKind } from '../../routing/wire/forward-codec.ts'
+import { frameKind } from '../../routing/wire/forward-frames.ts'
 import { everyGroup } from '../../routing/index/every-group.ts'
 import { SharedGroups } from '../../routing/index/shared-groups.ts'
 import { SharedTickets, type SharedStrategy } from '../../routing/index/shared-tickets.ts'
