@@ -12,7 +12,7 @@ interface Receivers {
   readonly clockSync: Pick<ClockSync, 'handle'>
   readonly placement: Pick<RetainedPlacement, 'handle'>
   readonly batches: Pick<BatchSender, 'acknowledged'>
-  readonly sync: Pick<RetainedSync, 'isMember' | 'receiveBatch' | 'handle'>
+  readonly sync: Pick<RetainedSync, 'isMember' | 'batchReceiver' | 'handle'>
   readonly sharedIndex: Pick<SharedIndex, 'handle'>
 }
 
@@ -39,7 +39,7 @@ function dispatch(receivers: Receivers, from: NodeId, frame: RetainedFrame, byte
     clockSync.handle(from, frame)
     return true
   }
-  if (frame.type === 'batch') return sync.receiveBatch(from, frame)
+  if (frame.type === 'batch') return sync.batchReceiver.receive(from, frame)
   if (frame.type === 'batchAck') return batches.acknowledged(from, frame.time)
   if (isPayloadFrame(frame)) return placement.handle(from, frame)
   if (isSharingFrame(frame)) return sharedIndex.handle(from, frame)

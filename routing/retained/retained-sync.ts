@@ -28,10 +28,10 @@ import {
   type RetainedFrame,
   type SharingFrame,
 } from '../wire/retained-frame-codec.ts'
+import { BatchReceiver } from './batch-receiver.ts'
 import { BatchWatermarks } from './batch-watermarks.ts'
 import { decodeEntries } from './entry-frames.ts'
 import { PassScheduler } from './pass-scheduler.ts'
-import { RetainedLinks } from './retained-links.ts'
 import type { PayloadFrame, RetainedPlacement } from './retained-placement.ts'
 import type { PassContext } from './sync-pass.ts'
 import { isServing, SyncPeer, type Digest } from './sync-peer.ts'
@@ -71,6 +71,7 @@ export class RetainedSync {
   }
   /** By incarnation, the wall clock time in its latest digest. A member was certainly alive then. */
   readonly lastDigestMs = new Map<number, number>()
+  readonly batchReceiver: BatchReceiver
   #isServing = false
   /** True once this node has had all retained messages, which can be some time before it serves. Its coverage grows from then on. */
   wasSynchronized = false
@@ -81,8 +82,6 @@ export class RetainedSync {
   readonly #context: PassContext & SyncComponents
   readonly #clock: Clock
   readonly #digestIntervalMs: number
-  /** A SUBACK may be waiting for the acknowledgement of a batch, so those do not queue behind the frames of a pass. */
-  readonly #acknowledgementLinks: RetainedLinks
   readonly #scheduler: PassScheduler
   readonly #peers = new Map<NodeId, SyncPeer>()
   readonly #links = new Map<NodeId, { readonly incarnation: number; readonly sinceMs: number }>()
@@ -111,7 +110,7 @@ export class RetainedSync {
       whenWritable: task => (journal.isBacklogged ? waiting.push(task) : task()),
     }
     this.#scheduler = new PassScheduler(this.#context, this.#peers, this)
-    this.#acknowledgementLinks = new RetainedLinks(transport)
+    this.batchReceiver = new BatchReceiver(this.#context, this.#watermarks)
     journal.onCommitted(() => {
       if (waiting.length > 0) for (const task of waiting.splice(0)) task()
     })
@@ -308,19 +307,6 @@ export class RetainedSync {
     if (!this.#apply(from, peer, frame, byteCount)) return false
     if (peer.pump.heldBytes > limits.retainedRequestedBytesMax)
       this.#flooded(from, 'peer did not read the retained messages that it requested')
-    return true
-  }
-
-  /** Stores and acknowledges another member's batch (PROTOCOL 10.7). Returns false if it is invalid. */
-  receiveBatch(from: NodeId, batch: Extract<RetainedFrame, { type: 'batch' }>): boolean {
-    const { replica, timeline, whenWritable } = this.#context
-    const entries = decodeEntries(batch.entries, timeline.now())
-    if (entries === undefined) return false
-    replica.hybridClock.follow(batch.time)
-    for (const entry of entries) replica.applyUnrouted(entry, true)
-    this.#watermarks.received(from, wallMsOf(batch.time), batch.isLast, entries.length === 0)
-    const link = this.#acknowledgementLinks.get(from)
-    whenWritable(() => link?.send({ type: 'batchAck', time: replica.hybridClock.next() }))
     return true
   }
 
