@@ -10,11 +10,9 @@ import type { EndCause } from '../../../core/logging/connection-end-log.ts'
 import type { ClientId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { Grant } from '../../../core/ports/access-policy.ts'
-import { OVERLOAD_WAIT_MS } from '../../../core/ports/admission.ts'
 import type { ByteStream, ByteStreamListener } from '../../../core/ports/byte-stream.ts'
 import type { MemoryHolder } from '../../../core/ports/memory.ts'
 import type { HookVerdict } from '../../../core/ports/publish-hook.ts'
-import type { Timer } from '../../../core/ports/clock.ts'
 import type { LinkReceiver } from '../bridges/link-receiver.ts'
 import type { AcknowledgementSlot } from './acknowledgement-queue.ts'
 import type { ClientAuthentication } from './client-authentication.ts'
@@ -22,12 +20,19 @@ import type { ClientAuthorization } from './client-authorization.ts'
 import { DetachedInput } from './detached-input.ts'
 import { foreignProtocolOf } from './foreign-protocol.ts'
 import type { InputBacklog } from './input-backlog.ts'
+import { InputEnd } from './input-end.ts'
 import { faultBeforeConnect, handlePacket } from '../handlers/packet.ts'
 import type { ConnectionServices } from './connection-services.ts'
 import { PublishGate } from './publish-gate.ts'
 import { PublishThrottle } from './publish-throttle.ts'
 import { PublishSender, type PacketOutput } from './publish-sender.ts'
-import { flushActionFor, needsReadAhead, newBacklog, readAhead } from './read-ahead.ts'
+import {
+  flushActionFor,
+  needsReadAhead,
+  newBacklog,
+  readAhead,
+  readAheadBeforeConnack,
+} from './read-ahead.ts'
 import { endCauseOf, reason } from '../reason-codes.ts'
 import type { Session } from '../session/session.ts'
 import { encodeDisconnect, encodeFaultConnack } from '../wire/control-encoder.ts'
@@ -42,16 +47,6 @@ import type { ClosingCause, ConnectionTerms, DisconnectOptions } from './connect
 import { closesSilently, reportEnd } from './end-report.ts'
 import { TenantSender } from '../tenants/tenant-sender.ts'
 
-/** The client has stopped sending. Closing may wait for unprocessed input and pending acknowledgements; see `#closeWhenDrained`. */
-interface InputEnd {
-  readonly detail: string
-  /** True after a half-close: the client may still be waiting for acknowledgements. */
-  isWritable: boolean
-  deadline?: Timer
-}
-
-/** How long a half-closed connection waits for its pending acknowledgements. */
-const HALF_CLOSE_TIMEOUT_MS = 3000
 /** A long backlog is processed in portions, so that other clients are served and a peer's backpressure can arrive in between. */
 const BACKLOG_BYTES_PER_TURN = 512 * 1024
 
@@ -112,6 +107,7 @@ export class ClientConnection
   backlog: InputBacklog | undefined
   /** Exists only while a packet is incomplete or processing is paused. */
   #framer: PacketFramer | undefined
+  /** Set once the client has stopped sending. */
   #inputEnd: InputEnd | undefined
   #hasReceived = false
   #mayAcknowledge: boolean | undefined
@@ -160,6 +156,10 @@ export class ClientConnection
     return this.#framer !== undefined && containsPublish(this.#framer.incomplete, 0)
   }
 
+  get hasUnprocessedInput(): boolean {
+    return (this.#framer?.incomplete.length ?? 0) > 0 || this.backlog?.isEmpty === false
+  }
+
   protected get inputBytes(): number {
     return (this.#framer?.allocatedBytes ?? 0) + (this.backlog?.byteCount ?? 0)
   }
@@ -206,7 +206,7 @@ export class ClientConnection
       this.services.stats.packetsReceived++
       throttle?.taken(first, end - start)
     }
-    if (answer === 'pause' || answer === 'retry') this.#stopReading()
+    if (answer === 'pause' || answer === 'retry') this.stopReading()
     return answer
   }
 
@@ -241,6 +241,11 @@ export class ClientConnection
     this.continueReading()
   }
 
+  stopReading(): void {
+    this.isReading = false
+    this.stream.pause()
+  }
+
   continueReading(): void {
     if (this.state === 'closed') return this.detachedInput?.resume()
     if (this.isReading) return
@@ -253,7 +258,7 @@ export class ClientConnection
     if (fault !== undefined) this.fail(fault)
     if (this.backlog !== undefined) this.#drainBacklog(this.backlog)
     if (!this.isReading) this.#readAhead()
-    if (this.#inputEnd !== undefined) this.#closeWhenDrained(this.#inputEnd)
+    this.#inputEnd?.closeWhenDrained()
   }
 
   /** Reads ahead whatever has paused the connection, so that PINGREQ is answered. */
@@ -352,6 +357,13 @@ export class ClientConnection
     this.services.presence?.closed(this, cause)
   }
 
+  /** Closes the connection after its input has ended without DISCONNECT. */
+  closeAsLost(detail: string): void {
+    reportEnd(this, this.#hasReceived ? 'lost' : 'silent', detail)
+    this.#close(detail, true)
+    this.services.presence?.closed(this, 'lost')
+  }
+
   /** Closes a connection that was not established within the CONNECT timeout. */
   abandon(): void {
     if (this.state === 'claiming') this.abort('unavailable', 'timed out claiming the session')
@@ -368,7 +380,7 @@ export class ClientConnection
     this.services.connectMemory.release(this)
     this.throttle?.stop()
     if (this.detachedInput === undefined) this.backlog?.clear()
-    this.#inputEnd?.deadline?.cancel()
+    this.#inputEnd?.cancel()
     this.releaseOutput()
     this.services.sessions.onConnectionClosed(this, detail, withWill)
   }
@@ -390,7 +402,7 @@ export class ClientConnection
   /** Called while packet processing is paused. */
   #readAhead(isLongPause = false): void {
     if (this.state === 'closed') return
-    if (this.state !== 'connected') return this.#readAheadBeforeConnack()
+    if (this.state !== 'connected') return readAheadBeforeConnack(this, this.#framer?.incomplete.length ?? 0)
     if (this.backlog === undefined) {
       if (!isLongPause && !needsReadAhead(this)) return
       this.backlog = newBacklog(this)
@@ -400,24 +412,10 @@ export class ClientConnection
     readAhead(this, this.backlog)
   }
 
-  /** A stream reports its end only after its input, so a client that waits for admission or authentication is read a little further. */
-  #readAheadBeforeConnack(): void {
-    const isWaiting = this.state !== 'claiming' && this.services.sessions.takesConnects
-    const hasSpace = (this.#framer?.incomplete.length ?? 0) < limits.ordinaryConnectBytesMax
-    if (isWaiting && hasSpace) this.stream.resume()
-    else this.stream.pause()
-  }
-
-  /** True if the end of input means that the client has stopped waiting for CONNACK. Its CONNECT could take over its next connection. */
-  #hasGivenUp(): boolean {
-    if (this.state !== 'authenticating') return this.state === 'new'
-    return this.#now() - this.openedAtMs >= OVERLOAD_WAIT_MS && !this.hasBufferedPublish
-  }
-
   #drainBacklog(backlog: InputBacklog): void {
     for (let byteCount = 0; this.isReading && this.state !== 'closed';) {
       if (byteCount >= BACKLOG_BYTES_PER_TURN && !backlog.isFlushing) {
-        this.#stopReading()
+        this.stopReading()
         this.services.clock.defer(() => this.continueReading())
         return
       }
@@ -459,27 +457,9 @@ export class ClientConnection
   }
 
   #endInput(error: string | undefined, isWritable: boolean): void {
-    this.#inputEnd?.deadline?.cancel()
-    this.#inputEnd = { detail: error ?? 'connection closed by the client', isWritable }
-    this.#closeWhenDrained(this.#inputEnd)
-  }
-
-  #closeWhenDrained(end: InputEnd): void {
-    if (this.state === 'closed') return
-    const hasInput = (this.#framer?.incomplete.length ?? 0) > 0 || this.backlog?.isEmpty === false
-    if (!this.isReading && hasInput && !this.#hasGivenUp()) return
-    if (end.isWritable && this.acknowledgements?.isEmpty === false) {
-      end.deadline ??= this.services.clock.schedule(HALF_CLOSE_TIMEOUT_MS, () => {
-        end.isWritable = false
-        this.#closeWhenDrained(end)
-      })
-      this.#stopReading()
-      this.awaitAcknowledgements()
-      return
-    }
-    reportEnd(this, this.#hasReceived ? 'lost' : 'silent', end.detail)
-    this.#close(end.detail, true)
-    this.services.presence?.closed(this, 'lost')
+    this.#inputEnd?.cancel()
+    this.#inputEnd = new InputEnd(this, error, isWritable)
+    this.#inputEnd.closeWhenDrained()
   }
 
   #newFramer(): PacketFramer {
@@ -490,10 +470,5 @@ export class ClientConnection
   /** Returns the clock time rounded down, because V8 stores small integers without a heap allocation. */
   #now(): number {
     return Math.floor(this.services.clock.now())
-  }
-
-  #stopReading(): void {
-    this.isReading = false
-    this.stream.pause()
   }
 }

@@ -6,6 +6,7 @@
  * acknowledgements in it are applied at once. Its PUBLISH packets stay there, unrouted and unacknowledged, so backpressure still protects
  * the slow subscriber, on whichever node it is.
  */
+import { limits } from '../../../core/limits.ts'
 import { applyAcknowledgement } from '../handlers/acknowledgement.ts'
 import { isAcknowledgementCode } from '../wire/acknowledgement-codec.ts'
 import { EarlyRoutes } from '../subscribing/early-routes.ts'
@@ -52,6 +53,13 @@ export function readAhead(connection: Connection, backlog: InputBacklog): void {
   if (mayDeadlock && backlog.acknowledgements.waitingCount === 0 ? backlog.isExhausted : backlog.isFull)
     stream.pause()
   else stream.resume()
+}
+
+/** A stream reports its end only after its input, so a client that waits for admission or authentication is read a little further. */
+export function readAheadBeforeConnack({ state, services, stream }: Connection, bufferedBytes: number): void {
+  const isWaiting = state !== 'claiming' && services.sessions.takesConnects
+  if (isWaiting && bufferedBytes < limits.ordinaryConnectBytesMax) stream.resume()
+  else stream.pause()
 }
 
 function applyEarly(connection: Connection, backlog: InputBacklog): void {
