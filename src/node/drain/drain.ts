@@ -6,8 +6,7 @@
  * have flushed theirs to it, and it has no other data that only it could provide (`AwaitedData`). Outboxes for offline nodes may remain,
  * except on a promoted replica.
  *
- * This class only schedules; `ClusterOwnership.offer` migrates, and no persistent session is ended. Invariants: a session is
- * offered to one member at a time and never while its client is connected; without a target no client is disconnected,
+ * `SessionOffers` migrates the offline sessions, and no persistent session is ended. Invariant: without a target no client is disconnected,
  * unless the drain is forced.
  */
 import type { ClientId, NodeId } from '../../../core/ids.ts'
@@ -15,11 +14,9 @@ import type { Timer } from '../../../core/ports/clock.ts'
 import type { MemberState } from '../../../core/ports/membership.ts'
 import type { DrainAnswer, DrainOptions, DrainStatus } from '../../schemas/admin/node-control.ts'
 import { counted } from '../../../core/plural.ts'
-import type { ClusterOwnership } from '../../../coordination/cluster-ownership.ts'
-import type { ClientDirectory, HeldSession } from '../../mqtt/connection/client-directory.ts'
+import type { ClientDirectory } from '../../mqtt/connection/client-directory.ts'
 import type { AwaitedData } from './awaited-data.ts'
-import { DrainPace } from './drain-pace.ts'
-import type { ReconnectTracker } from './reconnect-tracker.ts'
+import { SessionOffers, TAIL_MS, TICK_MS, type OfferPorts } from './session-offers.ts'
 import type { BrokerPorts } from '../broker-ports.ts'
 
 /** `request`: by an operator, a shutdown or a failover. `shortage`: by `ShortageHandover`; the process keeps running. */
@@ -57,15 +54,11 @@ interface DrainableMember {
 /** Counts of messages that current members have yet to accept, and of those stored for offline nodes. */
 export type ForwardBacklog = Pick<DrainStatus, 'messagesForMembers' | 'messagesForGone'>
 
-export interface DrainPorts extends Pick<BrokerPorts, 'clock' | 'logger' | 'shedding'> {
+export interface DrainPorts extends OfferPorts, Pick<BrokerPorts, 'shedding'> {
   readonly clients: DrainableClients
-  readonly reconnects: ReconnectTracker
   readonly member: DrainableMember
-  readonly ownership: Pick<ClusterOwnership, 'offer'>
   readonly backlog: () => ForwardBacklog
   readonly data: Pick<AwaitedData, 'setDraining' | 'failovers' | 'describe'>
-  /** Returns the member to offer a session to. It is `preferred` unless the session needs a feature that `preferred` lacks. */
-  drainTarget(clientId: ClientId, preferred: NodeId, targets: readonly NodeId[]): NodeId
   /**
    * Calls back asynchronously. True means that every member has flushed its forwards to this node, after learning that this node has no
    * subscribers.
@@ -73,34 +66,14 @@ export interface DrainPorts extends Pick<BrokerPorts, 'clock' | 'logger' | 'shed
   confirmNoTraffic(done: (isConfirmed: boolean) => void): void
 }
 
-/** Backoff for a session whose offer was refused. */
-interface Retry {
-  readonly dueMs: number
-  readonly delayMs: number
-}
-
-const TICK_MS = 100
-/** A tick that is later than this means that the event loop is overloaded. */
-const BUSY_DELAY_MS = 100
-/** If more than half of the outstanding offers are older than this, their targets or the coordination store are overloaded. */
-const SLOW_OFFER_MS = 750
-/** With `offlineSessions: 'yield'`, offers stay slowed this long after a session request, to span the gaps between bursts of requests. */
-const YIELD_MS = 1000
-/** Time for a migration to finish after the new owner has taken the session. */
-const TAIL_MS = 3000
 /** With `offlineSessions: 'keep'`, the least time for a client to return for its session, because it must otherwise wait for the restart. */
 const RETURN_BEFORE_RESTART_MS = 10_000
-/** After `disconnectByMs`, the time for a client to return before its session is offered. */
-const RETURN_NEAR_DEADLINE_MS = 3000
-const RETRY_MS_MIN = 1000
-const RETRY_MS_MAX = 30_000
 /** A drain stalls after this long with no ready target, or with only offline nodes to wait for, unless it is forced and has clients. */
 const STALLED_AFTER_MS = 3000
-/** Sessions scanned per call of `#offerSome`, so that a large scan does not block other work. */
-const SCANNED_PER_TURN_MAX = 2000
 
 export class Drain {
   readonly #ports: DrainPorts
+  readonly #offers: SessionOffers
   readonly #onEnded: (() => void)[] = []
   #options: DrainOptions | undefined
   #cause: DrainCause = 'request'
@@ -111,28 +84,17 @@ export class Drain {
   #isDrained = false
   /** The pending or successful `confirmNoTraffic` call. Undefined while this node is not empty, and after a failed call. */
   #confirmation: { isConfirmed: boolean } | undefined
-  #cursor: Iterator<HeldSession, unknown> | undefined
-  #pace = new DrainPace()
-  #lastTickMs = 0
-  /** Monotonic time at which another member last requested a session that this node was not offering. */
-  #requestedAtMs = -Infinity
   /** Monotonic time since which the drain has had no ready target, or has waited only for offline nodes. */
   #stalledSinceMs: number | undefined
-  /** Sessions not yet handed over, as counted so far in the current scan. */
-  #staying = 0
-  /** Sessions not yet handed over, as counted in the last complete scan; Infinity before the first. */
-  #stayed = Infinity
-  /** Monotonic time at which each outstanding offer was made, oldest first. */
-  readonly #offered = new Map<ClientId, number>()
-  /** Monotonic time before which each session is not offered, in ascending order. */
-  readonly #postponedUntilMs = new Map<ClientId, number>()
-  readonly #retries = new Map<ClientId, Retry>()
   #clientsAsked = 0
-  #sessionsMoved = 0
-  #offersRefused = 0
 
   constructor(ports: DrainPorts) {
     this.#ports = ports
+    this.#offers = new SessionOffers(ports, {
+      options: () => this.#options,
+      targets: () => ports.member.targets(this.#cause),
+      onSessionLeft: () => this.#checkDrained(),
+    })
   }
 
   get isHandover(): boolean {
@@ -157,10 +119,9 @@ export class Drain {
     }
     if (isFirst) {
       this.#sinceMs = clock.wallNow()
-      this.#clientsAsked = this.#sessionsMoved = this.#offersRefused = 0
+      this.#clientsAsked = 0
       member.resign()
-      this.#pace = new DrainPace()
-      this.#lastTickMs = clock.now()
+      this.#offers.start()
       this.#tick = clock.repeat(TICK_MS, () => this.#step())
       logger.info('draining: not accepting new clients', {
         event: 'drain.started',
@@ -198,13 +159,9 @@ export class Drain {
     this.#sinceMs = undefined
     this.#isDrained = false
     this.#confirmation = undefined
-    this.#cursor = undefined
     this.#stalledSinceMs = undefined
-    this.#staying = 0
-    this.#stayed = Infinity
     this.#ports.reconnects.reset()
-    this.#postponedUntilMs.clear()
-    this.#retries.clear()
+    this.#offers.stop()
     this.#end()
   }
 
@@ -219,8 +176,8 @@ export class Drain {
 
   /** Call when another member asks for a session. */
   noteRequest(clientId: ClientId): void {
-    if (this.#offered.has(clientId)) return
-    this.#requestedAtMs = this.#ports.clock.now()
+    if (this.#offers.isOffered(clientId)) return
+    this.#offers.noteRequest()
     // Session requests are urgent during a failover. A promoted replica is recognized by its `yield` drain or, before that drain starts, by
     // not serving yet. The latter also matches any node that is starting or stopping.
     const isRecovering = this.#options?.offlineSessions === 'yield' || !this.#ports.member.isServing()
@@ -238,8 +195,8 @@ export class Drain {
       sessions: clients.sessionCount,
       targets,
       clientsAsked: this.#clientsAsked,
-      sessionsMoved: this.#sessionsMoved,
-      offersRefused: this.#offersRefused,
+      sessionsMoved: this.#offers.movedCount,
+      offersRefused: this.#offers.refusedCount,
       ...this.#ports.backlog(),
       waitingFor: this.#waitingFor(targets),
     }
@@ -264,8 +221,8 @@ export class Drain {
       const names = member.absent().join(', ')
       return `offline nodes (${names}) that may have messages for ${counted(clients.sessionCount, 'migrated session')}; start them, or run: grapevine nodes forget`
     }
-    if (this.#retries.size === 0) return undefined
-    return `members to accept ${counted(this.#retries.size, 'session')} that they refused; retrying`
+    if (this.#offers.retryCount === 0) return undefined
+    return `members to accept ${counted(this.#offers.retryCount, 'session')} that they refused; retrying`
   }
 
   #step(): void {
@@ -274,8 +231,8 @@ export class Drain {
     const targets = this.#ports.member.targets(this.#cause)
     if (targets.length > 0 || options.isForced) this.#dismiss(options, targets.length > 0)
     if (options.offlineSessions === 'keep') return this.#awaitClients(targets.length > 0)
-    this.#adjustPace(options)
-    if (targets.length > 0) this.#offerSome(targets)
+    this.#offers.adjustPace(options)
+    if (targets.length > 0) this.#offers.offerSome(targets)
     // A node that is being removed cannot finish this wait after a restart.
     const mayGiveUp = options.awaitsPayloads !== true && (this.#awaitsOfflineNodes || this.#awaitsFailover)
     const isBlocked = targets.length === 0 || mayGiveUp
@@ -290,15 +247,6 @@ export class Drain {
     if (clients.connectionCount > 0 || reconnects.reconnecting > 0 || this.#isMovingBacklog) return
     if (hasTarget && reconnects.hasWaitingSession(RETURN_BEFORE_RESTART_MS)) return
     if (clock.now() - reconnects.activeAtMs >= TAIL_MS || !clients.hasDepartures) this.#end()
-  }
-
-  #adjustPace({ offlineSessions }: DrainOptions): void {
-    const nowMs = this.#ports.clock.now()
-    const isDelayed = nowMs - this.#lastTickMs > TICK_MS + BUSY_DELAY_MS
-    const isYielding = offlineSessions === 'yield' && nowMs - this.#requestedAtMs < YIELD_MS
-    const medianOfferMs = [...this.#offered.values()][this.#offered.size >> 1] ?? nowMs
-    this.#pace.adjust(isDelayed || isYielding || nowMs - medianOfferMs > SLOW_OFFER_MS)
-    this.#lastTickMs = nowMs
   }
 
   #endIfStalled({ isForced }: DrainOptions): void {
@@ -316,7 +264,7 @@ export class Drain {
   /** True if sessions remain, the last scan found them all handed over, none is expected, and an offline node may hold their messages. */
   get #awaitsOfflineNodes(): boolean {
     const { clients, member } = this.#ports
-    const haveMigrated = this.#stayed === 0 && clients.sessionCount > 0 && !clients.expectsSessions
+    const haveMigrated = this.#offers.areAllHandedOver && clients.sessionCount > 0 && !clients.expectsSessions
     return haveMigrated && member.absent().length > 0
   }
 
@@ -345,118 +293,20 @@ export class Drain {
     reconnects.add(dismissed)
   }
 
-  /** An offer before the client's return would migrate the session twice, and hide the return from the pacing of the remaining clients. */
-  #awaitsClient(clientId: ClientId): boolean {
-    const { clock, clients, reconnects } = this.#ports
-    const outageMs = reconnects.outageMs(clientId)
-    if (outageMs === undefined) return false
-    if (clock.now() >= (this.#options?.disconnectByMs ?? Infinity)) return outageMs < RETURN_NEAR_DEADLINE_MS
-    return clients.connectionCount > 0 || reconnects.expects(clientId)
-  }
-
-  #postpone(clientId: ClientId): void {
-    this.#postponedUntilMs.delete(clientId) // moves it to the end of the map
-    this.#postponedUntilMs.set(clientId, this.#ports.clock.now() + TAIL_MS)
-  }
-
-  /**
-   * Offers offline sessions, resuming any unfinished scan. Stops when the in-flight window is full, after `SCANNED_PER_TURN_MAX` sessions,
-   * or at the end of a scan that began in this call.
-   */
-  #offerSome(targets: readonly NodeId[]): void {
-    const { clients, clock } = this.#ports
-    const nowMs = clock.now()
-    this.#expirePostponed(nowMs)
-    let wraps = this.#cursor === undefined ? 1 : 0
-    for (let scanned = 0; scanned < SCANNED_PER_TURN_MAX; scanned++) {
-      if (this.#offered.size >= this.#pace.window) return
-      this.#cursor ??= clients.held()
-      const next = this.#cursor.next()
-      if (next.done === true) {
-        this.#cursor = undefined
-        this.#stayed = this.#staying
-        this.#staying = 0
-        this.#pruneRetries()
-        if (++wraps > 1) return
-        continue
-      }
-      const { clientId, isConnected, departure } = next.value
-      if (departure?.isHandedOver !== true) this.#staying++
-      // Offering a migrating session could take it from its new owner and disconnect its client there.
-      if (
-        isConnected ||
-        departure !== undefined ||
-        this.#offered.has(clientId) ||
-        this.#postponedUntilMs.has(clientId) ||
-        this.#awaitsClient(clientId)
-      )
-        continue
-      if ((this.#retries.get(clientId)?.dueMs ?? 0) > nowMs) continue
-      const preferred = this.#pace.nextTarget(targets, clients.sessionCount)
-      void this.#offer(clientId, this.#ports.drainTarget(clientId, preferred, targets))
-    }
-  }
-
-  #expirePostponed(nowMs: number): void {
-    for (const [clientId, untilMs] of this.#postponedUntilMs) {
-      if (untilMs > nowMs) return
-      this.#postponedUntilMs.delete(clientId)
-    }
-  }
-
-  /** Drops the retries of sessions that have left this node. */
-  #pruneRetries(): void {
-    for (const clientId of this.#retries.keys()) {
-      if (!this.#ports.clients.holds(clientId)) this.#retries.delete(clientId)
-    }
-  }
-
-  async #offer(clientId: ClientId, target: NodeId): Promise<void> {
-    this.#offered.set(clientId, this.#ports.clock.now())
-    this.#ports.reconnects.forget(clientId)
-    let isTaken = false
-    try {
-      isTaken = await this.#ports.ownership.offer(clientId, target)
-    } finally {
-      this.#offered.delete(clientId)
-      this.#pace.noteAnswer()
-    }
-    const { clock, clients, member, logger } = this.#ports
-    if (this.#options === undefined) return
-    if (isTaken || !clients.holds(clientId)) {
-      if (isTaken) this.#sessionsMoved++
-      this.#retries.delete(clientId)
-      this.#postpone(clientId)
-      this.#checkDrained()
-      const targets = member.targets(this.#cause)
-      if (targets.length > 0) this.#offerSome(targets)
-      return
-    }
-    this.#offersRefused++
-    const delayMs = Math.min(RETRY_MS_MAX, (this.#retries.get(clientId)?.delayMs ?? RETRY_MS_MIN / 2) * 2)
-    this.#retries.set(clientId, { delayMs, dueMs: clock.now() + delayMs })
-    logger.debug('session offer refused; retrying', {
-      event: 'drain.offer-refused',
-      clientId,
-      to: target,
-      againInMs: delayMs,
-    })
-  }
-
   #checkDrained(): void {
     const { clients, backlog, member, logger } = this.#ports
     const hasSessions =
       clients.sessionCount > 0 || clients.expectsSessions || member.promotedNodes().length > 0
-    const isEmpty = !hasSessions && this.#offered.size === 0 && backlog().messagesForMembers === 0
+    const isEmpty = !hasSessions && this.#offers.outstandingCount === 0 && backlog().messagesForMembers === 0
     if (!isEmpty) this.#confirmation = undefined
     else if (this.#confirmation === undefined) this.#requestConfirmation()
     const isDrained = this.#confirmation?.isConfirmed === true && this.#awaitedData === undefined
     if (isDrained && !this.#isDrained) {
-      this.#retries.clear()
+      this.#offers.forgetRetries()
       logger.info('drained: all sessions have migrated and the node is safe to stop', {
         event: 'drain.complete',
         clientsAsked: this.#clientsAsked,
-        sessionsMoved: this.#sessionsMoved,
+        sessionsMoved: this.#offers.movedCount,
       })
     }
     this.#isDrained = isDrained
