@@ -1,47 +1,28 @@
 /**
  * An MQTT client that exchanges real bytes with simulated nodes. Like a client library, it keeps session state,
- * reconnects and resends unacknowledged messages. It records what it sent and received.
+ * reconnects and resends unacknowledged messages. It records what it sent and received. This class manages the connection, and passes
+ * packets to `ClientPublishes`, `ClientDeliveries` and `ClientSubscriptions`.
  *
  * The checkers judge that record. The client uses mqtt-packet, so a bug in the broker's codec cannot cancel itself out.
  */
-import { generate, parser, type IPublishPacket, type Packet } from 'mqtt-packet'
+import { generate, parser, type Packet } from 'mqtt-packet'
 import type { NodeId } from '../../core/ids.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { Random } from '../../core/ports/random.ts'
 import type { QoS } from '../../core/qos.ts'
-import type { ClientSocket } from '../world/client-socket.ts'
-import type { ClientProfile, ClientWorld, DesiredSubscription, ConsumerResponse } from './client-profile.ts'
+import { ClientDeliveries } from './client-deliveries.ts'
+import type { ClientLink, ConnectionState } from './client-link.ts'
+import type { ClientProfile, ClientWorld, DesiredSubscription } from './client-profile.ts'
+import { ClientPublishes, type PublishOptions } from './client-publishes.ts'
 import { ClientSubscriptions } from './client-subscriptions.ts'
 import { connectPacket, RECEIVE_MAX, willOf } from './connect-packet.ts'
-import {
-  type AcknowledgementRecord,
-  type ConnectionRecord,
-  padded,
-  payloadOf,
-  type PublishRecord,
-  unpadded,
-} from './history.ts'
+import type { AcknowledgementRecord, ConnectionRecord } from './history.ts'
 import { describePacket } from './packet-description.ts'
 
 const CONNACK_TIMEOUT_MS = 12_000
 const PING_MS = 4000
 const IDLE_TIMEOUT_MS = 9000
 const RETRY_MS = 300
-
-interface Outgoing {
-  readonly record: PublishRecord
-  isReleased: boolean
-}
-
-/** The state of one connection, which may no longer be the client's current one. */
-interface ConnectionState {
-  readonly record: ConnectionRecord
-  readonly socket: ClientSocket
-  lastReceivedMs: number
-  readonly inFlight: Map<number, string>
-  /** When the latest PUBACK chosen by `ClientProfile.answer` is due; Infinity means never. */
-  answeredMs: number
-}
 
 export class SimClient {
   readonly profile: ClientProfile
@@ -54,16 +35,21 @@ export class SimClient {
   #retry: Timer | undefined
   #pings: Timer | undefined
   #lastPacketId = 0
-  #sequence = 0
-  readonly #outgoing = new Map<number, Outgoing>()
-  /** Payloads of received QoS 2 messages that await PUBREL, by packet id. */
-  readonly #received = new Map<number, string>()
+  readonly #publishes: ClientPublishes
+  readonly #deliveries: ClientDeliveries
   readonly #subscriptions: ClientSubscriptions
 
   constructor(world: ClientWorld, profile: ClientProfile, random: Random) {
     this.#world = world
     this.profile = profile
     this.#random = random
+    const link: ClientLink = {
+      isCurrent: line => this.#current === line,
+      nextPacketId: () => this.#nextPacketId(),
+      send: (line, packet, onRead) => this.#send(line, packet, onRead),
+    }
+    this.#publishes = new ClientPublishes(world, profile, link)
+    this.#deliveries = new ClientDeliveries(world, profile, link)
     this.#subscriptions = new ClientSubscriptions(world, profile, {
       connection: () => (this.#isConnected ? this.#current?.record : undefined),
       nextPacketId: () => this.#nextPacketId(),
@@ -78,7 +64,7 @@ export class SimClient {
   }
 
   get outstanding(): number {
-    return this.#outgoing.size
+    return this.#publishes.outstanding
   }
 
   /** True if every desired subscription is active and no SUBSCRIBE or UNSUBSCRIBE is outstanding. */
@@ -149,41 +135,10 @@ export class SimClient {
   }
 
   /** Returns false if the client is offline or has too many messages in flight. `isEmpty` with `retain` deletes the retained message. */
-  publish(
-    topic: string,
-    qos: QoS,
-    more: {
-      retain?: boolean
-      isEmpty?: boolean
-      isLarge?: boolean
-      isImage?: boolean
-      expirySeconds?: number
-    } = {},
-  ): boolean {
+  publish(topic: string, qos: QoS, more: PublishOptions = {}): boolean {
     const line = this.#current
-    if (line === undefined || !this.#isConnected || this.#outgoing.size >= RECEIVE_MAX) return false
-    const record: PublishRecord = {
-      publisher: this.profile.clientId,
-      sequence: ++this.#sequence,
-      topic,
-      qos,
-      retain: more.retain ?? false,
-      isEmpty: more.isEmpty ?? false,
-      isLarge: more.isLarge ?? false,
-      isImage: more.isImage,
-      expirySeconds: more.expirySeconds,
-      sends: [],
-      acknowledgedMs: undefined,
-      acknowledgedOn: undefined,
-    }
-    this.#world.history.publishes.push(record)
-    if (qos === 0) {
-      this.#sendPublish(line, record, undefined, false)
-      return true
-    }
-    const packetId = this.#nextPacketId()
-    this.#outgoing.set(packetId, { record, isReleased: false })
-    this.#sendPublish(line, record, packetId, false)
+    if (line === undefined || !this.#isConnected || this.outstanding >= RECEIVE_MAX) return false
+    this.#publishes.publish(line, topic, qos, more)
     return true
   }
 
@@ -237,7 +192,7 @@ export class SimClient {
       answeredMs: 0,
     }
     decoder.on('packet', packet => this.#handle(line, packet, writtenMs))
-    decoder.on('error', error => this.#breach(line, 'malformed', String(error)))
+    decoder.on('error', error => this.#deliveries.breach(line, 'malformed', String(error)))
     this.#current = line
     trace.detail(clientId, `CONNECT to ${chosen} (connection ${number})`)
     this.#send(line, connectPacket(this.profile, will), () => (record.connectReadMs = clock.now()))
@@ -267,17 +222,14 @@ export class SimClient {
       case 'pubrec':
       case 'pubcomp':
         this.#recordAcknowledgement(record, packet, writtenMs)
-        if (this.#current === line) this.#acknowledged(line, packet)
+        if (this.#current === line) this.#publishes.onAcknowledged(line, packet)
         return
       case 'publish':
-        this.#delivered(line, packet, writtenMs)
+        this.#deliveries.onPublish(line, packet, writtenMs)
         return
       case 'pubrel':
         this.#recordAcknowledgement(record, packet, writtenMs)
-        if (this.#current !== line) return
-        this.#received.delete(packet.messageId ?? 0)
-        line.inFlight.delete(packet.messageId ?? 0)
-        this.#send(line, { cmd: 'pubcomp', messageId: packet.messageId ?? 0 })
+        if (this.#current === line) this.#deliveries.onRelease(line, packet.messageId ?? 0)
         return
       case 'suback':
       case 'unsuback':
@@ -303,130 +255,17 @@ export class SimClient {
     const { clock } = this.#world
     this.#isConnected = true
     if (!line.record.sessionPresent) {
-      this.#outgoing.clear()
-      this.#received.clear()
+      this.#publishes.clear()
+      this.#deliveries.clear()
     }
     this.#pings = clock.repeat(PING_MS, () => {
       if (clock.now() - line.lastReceivedMs > IDLE_TIMEOUT_MS) this.#abandon(line)
       else this.#send(line, { cmd: 'pingreq' })
     })
-    for (const [packetId, { record, isReleased }] of this.#outgoing) {
-      if (isReleased) this.#send(line, { cmd: 'pubrel', messageId: packetId })
-      else this.#sendPublish(line, record, packetId, true)
-    }
+    this.#publishes.resend(line)
     this.#subscriptions.resume(line.record.sessionPresent)
     const { statusTopic } = this.profile
     if (statusTopic !== undefined) this.publish(statusTopic, 1, { retain: true })
-  }
-
-  #acknowledged(line: ConnectionState, packet: Packet & { cmd: 'puback' | 'pubrec' | 'pubcomp' }): void {
-    const packetId = packet.messageId ?? 0
-    const outgoing = this.#outgoing.get(packetId)
-    if (outgoing === undefined) {
-      if (packet.cmd === 'pubrec') this.#send(line, { cmd: 'pubrel', messageId: packetId })
-      return
-    }
-    const isRefused = (packet.reasonCode ?? 0) >= 0x80
-    if (packet.cmd === 'pubrec' && !isRefused) {
-      outgoing.isReleased = true
-      this.#send(line, { cmd: 'pubrel', messageId: packetId })
-      return
-    }
-    this.#outgoing.delete(packetId)
-    if (isRefused && packet.cmd !== 'pubcomp') {
-      outgoing.record.isRefused = outgoing.record.sends.length === 1
-      outgoing.record.refusedMs = this.#world.clock.now()
-      return
-    }
-    outgoing.record.acknowledgedMs = this.#world.clock.now()
-    outgoing.record.acknowledgedOn = line.record
-  }
-
-  #delivered(line: ConnectionState, packet: IPublishPacket, writtenMs: number): void {
-    const { clock, history } = this.#world
-    const packetId = packet.messageId ?? 0
-    const isCurrent = this.#current === line
-    const payload = unpadded(packet.payload.toString())
-    const inflight = packet.qos === 2 && isCurrent ? this.#received.get(packetId) : undefined
-    const isRetransmission = inflight !== undefined
-    if (isRetransmission && inflight !== payload)
-      this.#breach(line, 'packet-id-reused', `${packetId}: ${inflight} was not released, then ${payload}`)
-    history.deliveries.push({
-      clientId: this.profile.clientId,
-      connection: line.record,
-      payload,
-      topic: packet.topic,
-      qos: packet.qos,
-      packetId: packet.qos === 0 ? undefined : packetId,
-      isDuplicateFlagged: packet.dup,
-      isRetained: packet.retain,
-      atMs: clock.now(),
-      writtenMs,
-      isRetransmission: isRetransmission || !isCurrent,
-      ...attemptOf(packet),
-    })
-    if (packet.qos === 0) return
-    const before = line.inFlight.get(packetId)
-    if (before !== undefined)
-      this.#breach(line, 'packet-id-reused', `${packetId}: ${before}, then ${payload}`)
-    line.inFlight.set(packetId, payload)
-    if (line.inFlight.size > line.record.receiveMax)
-      this.#breach(line, 'receive-maximum', `${line.inFlight.size} in flight`)
-    if (!isCurrent) return
-    if (packet.qos === 2) {
-      this.#received.set(packetId, payload)
-      this.#send(line, { cmd: 'pubrec', messageId: packetId })
-    } else if (this.profile.answer === undefined) {
-      line.inFlight.delete(packetId)
-      this.#send(line, { cmd: 'puback', messageId: packetId })
-    } else {
-      this.#answer(line, packetId, payload, this.profile.answer(payload))
-    }
-  }
-
-  /** Sends PUBACKs in the order in which the messages arrived [MQTT-4.6.0-2]. */
-  #answer(
-    line: ConnectionState,
-    packetId: number,
-    payload: string,
-    answer: ConsumerResponse | undefined,
-  ): void {
-    const { clock, history } = this.#world
-    line.answeredMs = Math.max(line.answeredMs, clock.now() + (answer?.delayMs ?? Infinity))
-    if (answer === undefined || line.answeredMs === Infinity) return
-    clock.schedule(line.answeredMs - clock.now(), () => {
-      if (this.#current !== line) return
-      // MQTT 3.1.1 has no PUBACK reason codes.
-      const reasonCode = this.profile.version === 5 ? answer.reasonCode : 0
-      line.inFlight.delete(packetId)
-      history.answers.push({ connection: line.record, payload, reasonCode, atMs: clock.now() })
-      this.#send(line, { cmd: 'puback', messageId: packetId, reasonCode })
-    })
-  }
-
-  #sendPublish(
-    line: ConnectionState,
-    record: PublishRecord,
-    packetId: number | undefined,
-    isResent: boolean,
-  ): void {
-    const { clock } = this.#world
-    const sent: PublishRecord['sends'][number] = { connection: line.record, atMs: clock.now() }
-    record.sends.push(sent)
-    const payload = payloadOf(record.publisher, record.sequence)
-    const publish: IPublishPacket = {
-      cmd: 'publish',
-      topic: record.topic,
-      payload: Buffer.from(record.isEmpty ? '' : record.isLarge ? padded(payload, record.isImage) : payload),
-      qos: record.qos,
-      dup: isResent,
-      retain: record.retain,
-      ...(packetId !== undefined && { messageId: packetId }),
-      ...(record.expirySeconds !== undefined && {
-        properties: { messageExpiryInterval: record.expirySeconds },
-      }),
-    }
-    this.#send(line, publish, () => (sent.readMs = clock.now()))
   }
 
   #send(line: ConnectionState, packet: Packet, onRead?: () => void): void {
@@ -470,25 +309,7 @@ export class SimClient {
 
   #nextPacketId(): number {
     do this.#lastPacketId = (this.#lastPacketId % 65_535) + 1
-    while (this.#outgoing.has(this.#lastPacketId) || this.#subscriptions.isPending(this.#lastPacketId))
+    while (this.#publishes.isPending(this.#lastPacketId) || this.#subscriptions.isPending(this.#lastPacketId))
     return this.#lastPacketId
   }
-
-  #breach(
-    line: ConnectionState,
-    rule: 'receive-maximum' | 'packet-id-reused' | 'malformed',
-    detail: string,
-  ): void {
-    this.#world.history.breaches.push({
-      connection: line.record,
-      atMs: this.#world.clock.now(),
-      rule,
-      detail,
-    })
-  }
-}
-
-function attemptOf({ properties }: IPublishPacket): { attempt?: number } {
-  const attempt = properties?.userProperties?.['attempt']
-  return attempt === undefined ? {} : { attempt: Number(attempt) }
 }

@@ -4,31 +4,26 @@
  */
 import { errorMessage } from '../../core/errors.ts'
 import type { NodeId } from '../../core/ids.ts'
-import type { PromotedReplicas } from '../../core/ports/replication/store-replication.ts'
 import type { SubscriptionMode } from '../../core/ports/subscription-mode.ts'
 import type { BrokerNode } from '../../src/node/broker-node.ts'
-import { watchSilentOwners } from '../../src/node/replication/silent-owners.ts'
-import { GuardedReplicaStores } from '../../src/storage/replication/guarded-replica-stores.ts'
 import type { ReplicatedStore } from '../../src/storage/replication/replicated-store.ts'
-import { LocalStoreReplication } from '../../src/storage/replication/local-store-replication.ts'
 import { ClientSocket, type SocketListener } from './client-socket.ts'
 import type { Environment } from './environment.ts'
 import { ReplicaDisks } from './replica-disks.ts'
 import { CrashDisk } from './crash-disk.ts'
 import { withoutSuffix } from './node-options.ts'
 import { ProcessClock } from './process-clock.ts'
-import { SimBroker, type SimBrokerOptions } from './sim-broker.ts'
+import { SimBroker } from './sim-broker.ts'
 import { openIntegrity, SimStartup, type StartConditions } from './sim-startup.ts'
 import { TraceLogger } from './trace-logger.ts'
 import type { OwnerIntegrity } from '../../src/storage/integrity/owner-integrity.ts'
 import { DRAIN, type SimProcess, stopAfterFailure, stopGracefully } from './sim-process.ts'
-import { SimPromotions } from './sim-promotions.ts'
+import { assembleReplication } from './sim-replication.ts'
 
 const RESTART_MS = 1000
 const GRACEFUL = 'graceful shutdown'
 /** Time allowed for a broker to persist a jump of its wall clock. If it exits sooner, it may miscalculate its downtime on restart. */
 const CLOCK_SAVED_MS = 2000
-const REPLICATION = { lagMs: 1000, backlogBytesMax: 100_000, changesBytesMax: 100_000 }
 
 export interface DiskSnapshot {
   readonly entries: ReadonlyMap<string, Uint8Array>
@@ -207,7 +202,21 @@ export class SimNode {
       isRenamed: name !== this.#lastName,
     }
     const promotedReplicas = new Set<SimBroker>()
-    const replication = stores && this.#withReplication(own, stores.replicated, promotedReplicas)
+    const replication =
+      stores &&
+      assembleReplication(this.#world, {
+        ...own,
+        store: stores.replicated,
+        nodeId: this.nodeId,
+        name,
+        workerIds: this.workerIds,
+        machineRun: this.#machineRun,
+        disks: this.#replicaDisks,
+        running: promotedReplicas,
+        noteStart: nodeId => this.#noteStart(nodeId),
+        members: () => this.broker?.coordinator.members ?? [],
+        crash: why => this.crash(why),
+      })
     const main = new SimBroker(this.#world, {
       ...own,
       nodeId: name,
@@ -244,79 +253,6 @@ export class SimNode {
         main.startReplicaCleanup()
       })
       .catch((error: unknown) => clock.deliver(() => end(`failed to start: ${errorMessage(error)}`)))
-  }
-
-  #withReplication(
-    {
-      clock,
-      logger,
-      transport,
-      integrity,
-    }: Pick<SimBrokerOptions, 'integrity' | 'clock' | 'logger' | 'transport'>,
-    store: ReplicatedStore,
-    running: Set<SimBroker>,
-  ): Pick<SimBrokerOptions, 'replication' | 'promotedReplicas' | 'places'> & {
-    readonly store: ReplicatedStore
-  } {
-    const disks = this.#replicaDisks.places(clock)
-    const places = new GuardedReplicaStores(disks)
-    const context = {
-      store,
-      integrity,
-      places: { ...disks, open: (nodeId: NodeId) => places.open(nodeId) },
-      archive: this.#replicaDisks.archive,
-      transport,
-      clock,
-      logger,
-    }
-    const settings = {
-      ...REPLICATION,
-      machineRun: this.#machineRun,
-      replicaCount: this.#world.replicationFactor - 1,
-    }
-    const replication = new LocalStoreReplication(context, {
-      ...settings,
-      inSyncPolicy: this.#world.inSyncPolicy,
-      random: this.#world.processRandom(),
-    })
-    const promotions = new SimPromotions(this.#world, {
-      nodeId: this.nodeId,
-      name: this.#name,
-      workerIds: this.workerIds,
-      clock,
-      settings,
-      running,
-      disks: this.#replicaDisks,
-      scrub: integrity.settings,
-      noteStart: nodeId => this.#noteStart(nodeId),
-    })
-    watchSilentOwners(
-      {
-        nodeId: this.#name,
-        clock,
-        held: () => replication.held(),
-        isLinked: owner => transport.isUp(owner),
-        isOwnerRunning: replica => promotedReplicas.isOwnerRunning(replica),
-        members: () => this.broker?.coordinator.members ?? [],
-      },
-      replica => promotions.prepare(replica),
-    )
-    const promotedReplicas: PromotedReplicas = {
-      isOwnerRunning: ({ nodeId }) => Promise.resolve(this.#world.acceptsConnections(this.nodeId, nodeId)),
-      start: (replica, released, retire) => {
-        const { nodeId } = replica
-        for (const node of this.#world.nodes) node.recordPermanentEnd(nodeId)
-        places
-          .empty(nodeId, released, async () => {
-            await retire(await promotions.promote(replica))
-            return true
-          })
-          .catch((error: unknown) =>
-            clock.deliver(() => this.crash(`promoted replica of ${nodeId} failed: ${errorMessage(error)}`)),
-          )
-      },
-    }
-    return { store, replication, promotedReplicas, places }
   }
 
   /** If `name` is this node's current member name, records in `World.permanentEnds` that its sessions might not resume from its disk. */

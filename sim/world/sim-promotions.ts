@@ -22,7 +22,7 @@ import { TraceLogger } from './trace-logger.ts'
 /** A preload is dismissed this long after its node was last suspected. */
 const PRELOAD_MS = 10_000
 
-interface Host {
+export interface Host {
   readonly nodeId: NodeId
   /** The host's member name. */
   readonly name: NodeId
