@@ -24,13 +24,11 @@ export const flashmq: BrokerPeer = {
     const [port = 0, tlsPort = 0] = await freePorts(2)
     const file = join(directory, 'flashmq.conf')
     const listener = (...lines: string[]) => [
-      ...[
-        'listen {',
-        'protocol mqtt',
-        'inet_protocol ip4',
-        'inet4_bind_address 127.0.0.1',
-        'tcp_nodelay true',
-      ],
+      'listen {',
+      'protocol mqtt',
+      'inet_protocol ip4',
+      'inet4_bind_address 127.0.0.1',
+      'tcp_nodelay true',
       ...lines,
       '}',
     ]

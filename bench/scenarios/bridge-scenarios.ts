@@ -43,7 +43,9 @@ const bridgeScenario = (id: string, remoteName: string, remote: StartRemote): Sc
     })
     const peer = await measureBridge(context, remote, (place, port) =>
       startMosquitto({ ...place, tuneFor: 'throughput' }, [
-        ...['connection remote', `address 127.0.0.1:${port}`, 'bridge_protocol_version mqttv50'],
+        'connection remote',
+        `address 127.0.0.1:${port}`,
+        'bridge_protocol_version mqttv50',
         'topic bench/# out 1',
       ]),
     )

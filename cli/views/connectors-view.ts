@@ -9,8 +9,14 @@ const HEADER = ['CONNECTOR', 'TYPE', 'STATE', 'BACKLOG', 'OLDEST', 'SENT', 'DROP
 export function renderConnectors({ connectors }: ConnectorsView): string {
   if (connectors.length === 0) return 'no connectors; create one with grapevine connectors apply --file FILE'
   const rows = connectors.map(({ name, definition, state, messages, oldestMs, sent, dropped, lastError }) => [
-    ...[name, definition.type, state, String(messages), oldestMs === null ? '' : duration(oldestMs)],
-    ...[String(sent), String(dropped), state === 'failing' ? (lastError?.text ?? '') : ''],
+    name,
+    definition.type,
+    state,
+    String(messages),
+    oldestMs === null ? '' : duration(oldestMs),
+    String(sent),
+    String(dropped),
+    state === 'failing' ? (lastError?.text ?? '') : '',
   ])
   return table([HEADER, ...rows]).join('\n')
 }

@@ -221,14 +221,13 @@ async function runGroup(
   const cpuLog = join(directory, 'cpu')
   const args = [
     join(root, 'node_modules/mocha/bin/mocha.js'),
-    ...[
-      '--exit',
-      '--reporter',
-      join(import.meta.dirname, 'reporter.ts'),
-      '--reporter-option',
-      `output=${output}`,
-    ],
-    ...['--require', join(import.meta.dirname, 'cpu-time.ts')],
+    '--exit',
+    '--reporter',
+    join(import.meta.dirname, 'reporter.ts'),
+    '--reporter-option',
+    `output=${output}`,
+    '--require',
+    join(import.meta.dirname, 'cpu-time.ts'),
     ...(isBackground ? ['--require', join(import.meta.dirname, 'background.ts')] : []),
     ...(jobs > 1 ? ['--parallel', '--jobs', String(jobs)] : []),
     ...(named.length === 0 ? ['--forbid-only'] : []),

@@ -171,10 +171,16 @@ describeBothEngines('client certificates', function (engine) {
 
   describe('with a CRL of the issuing CA only', () => {
     const dates = (from: number, to: number): string[] => [
-      ...['-crl_lastupdate', `${from}0101000000Z`, '-crl_nextupdate', `${to}0101000000Z`],
+      '-crl_lastupdate',
+      `${from}0101000000Z`,
+      '-crl_nextupdate',
+      `${to}0101000000Z`,
     ]
     const partition = (url: string): string[] => [
-      ...['issuingDistributionPoint=critical,@point', '[point]', `fullname=URI:${url}`, 'onlyuser=TRUE'],
+      'issuingDistributionPoint=critical,@point',
+      '[point]',
+      `fullname=URI:${url}`,
+      'onlyuser=TRUE',
     ]
 
     for (const [what, by, options, fault] of [

@@ -30,8 +30,18 @@ export class TestPki {
   issue(name: string, options: IssueOptions = {}): void {
     const { by, isCa = by === undefined, subject = `/CN=${name}`, extensions = [], key = EC_KEY } = options
     this.#openssl(
-      ...['req', '-x509', ...key, '-nodes', '-days', '2', '-subj', subject],
-      ...['-keyout', `${name}.key`, '-out', `${name}.pem`],
+      'req',
+      '-x509',
+      ...key,
+      '-nodes',
+      '-days',
+      '2',
+      '-subj',
+      subject,
+      '-keyout',
+      `${name}.key`,
+      '-out',
+      `${name}.pem`,
       ...[`basicConstraints=critical,CA:${isCa}`, ...extensions].flatMap(line => ['-addext', line]),
       ...(by === undefined ? [] : ['-CA', `${by}.pem`, '-CAkey', `${by}.key`]),
     )

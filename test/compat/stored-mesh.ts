@@ -11,9 +11,14 @@ const receivedId = 77
 
 /** The flags used to write and open the directory. */
 const flags = [
-  ...['--port', '0', '--admin-port', '0'],
-  ...['--sessions.expiryIntervalMax', String(never)],
-  ...['--routing.subackBarrier', 'all'],
+  '--port',
+  '0',
+  '--admin-port',
+  '0',
+  '--sessions.expiryIntervalMax',
+  String(never),
+  '--routing.subackBarrier',
+  'all',
 ]
 
 export function startStoredMesh(directory: string, nodes: number): BrokerProcess {

@@ -57,7 +57,8 @@ class Generator {
 
   section(name: string): Section {
     const lines = [
-      ...[`remote_clientid ${name}`, 'restart_timeout 1 2'],
+      `remote_clientid ${name}`,
+      'restart_timeout 1 2',
       this.pick(['bridge_protocol_version mqttv50', '', '', 'try_private false']),
       this.pick(['', '', 'cleansession true', 'local_cleansession true']),
       this.pick([

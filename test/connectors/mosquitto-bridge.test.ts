@@ -114,12 +114,12 @@ describe('a bridge to Mosquitto', function () {
     execFileSync('mosquitto_passwd', ['-c', '-b', join(directory, 'users'), 'plant', 'right'])
     const [tlsPort = 0] = await freePorts(1)
     const { port } = await startMosquitto([
-      ...[
-        `password_file ${join(directory, 'users')}`,
-        `listener ${tlsPort} 127.0.0.1`,
-        'require_certificate true',
-      ],
-      ...[`cafile ${authority.caFile}`, `certfile ${server.certFile}`, `keyfile ${server.keyFile}`],
+      `password_file ${join(directory, 'users')}`,
+      `listener ${tlsPort} 127.0.0.1`,
+      'require_certificate true',
+      `cafile ${authority.caFile}`,
+      `certfile ${server.certFile}`,
+      `keyfile ${server.keyFile}`,
     ])
     const tls = { caFile: 'ca.pem', certFile: 'cert.pem', keyFile: 'key.pem' }
     const bridge = {

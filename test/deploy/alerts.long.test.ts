@@ -113,8 +113,10 @@ describe('deploy/monitoring, evaluated by promtool', function () {
         const slow = { ...survivor, nodejs_eventloop_lag_p99_seconds: steady(2) }
         assertFiring(
           [...others, ...cluster('eu', slow, survivor, dying)],
-          ...['MemberMissing instance="eu0"', 'MemberMissing instance="eu1"'],
-          ...['NodeDown instance="eu2"', 'Slow instance="eu0"'],
+          'MemberMissing instance="eu0"',
+          'MemberMissing instance="eu1"',
+          'NodeDown instance="eu2"',
+          'Slow instance="eu0"',
         )
       })
 
@@ -189,7 +191,8 @@ describe('deploy/monitoring, evaluated by promtool', function () {
         ...node('a', { ...current, ...queue('orders', 0, true, 0.1), ...queue('log', 0, false, 1) }),
         ...node('b', { ...current, ...queue('orders', 0, true, 0.1), ...queue('mail', 1, false, 0.9) }),
       ],
-      ...['QueueIdle queue="orders"', 'QueueNearlyFull queue="mail"'],
+      'QueueIdle queue="orders"',
+      'QueueNearlyFull queue="mail"',
     )
   })
 

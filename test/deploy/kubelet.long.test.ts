@@ -48,7 +48,9 @@ async function renderedPod(): Promise<Pod | undefined> {
   ]
   const { stdout } = await promisify(execFile)(program, [
     ...args,
-    ...['template', 'grapevine', join(root, 'deploy/helm/grapevine')],
+    'template',
+    'grapevine',
+    join(root, 'deploy/helm/grapevine'),
     ...values.flatMap(value => ['--set', value]),
   ])
   const manifests = parseAllDocuments(stdout).map(document => document.toJS() as Manifest)

@@ -111,8 +111,19 @@ describe('applications on a cluster', function () {
         for (const qos of ['0', '1']) {
           // The tool exits at the first live message.
           const { stdout } = await promisify(execFile)('mosquitto_sub', [
-            ...['-h', '127.0.0.1', '-p', String(port), '-q', qos],
-            ...['-t', 'site/#', '-F', '%t', '--retained-only', '-W', '120'],
+            '-h',
+            '127.0.0.1',
+            '-p',
+            String(port),
+            '-q',
+            qos,
+            '-t',
+            'site/#',
+            '-F',
+            '%t',
+            '--retained-only',
+            '-W',
+            '120',
           ])
           const dumped = stdout.split('\n').filter(line => line !== '')
           assert.equal(dumped.length, topics.length, `messages dumped from port ${port} at QoS ${qos}`)

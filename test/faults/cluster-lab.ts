@@ -414,11 +414,22 @@ export class ClusterLab {
     const members = this.#etcd.map(member => `${member.host}=${this.#etcdUrl(member.host, ETCD_PORT + 1)}`)
     return this.#spawn(host, [
       'etcd',
-      ...['--name', host, '--data-dir', this.#etcdData(host), '--log-level', 'error'],
-      ...['--listen-client-urls', `${this.#etcdUrl(host)},http://127.0.0.1:${ETCD_PORT}`],
-      ...['--advertise-client-urls', this.#etcdUrl(host)],
-      ...['--listen-peer-urls', peerUrl, '--initial-advertise-peer-urls', peerUrl],
-      ...['--initial-cluster', members.join(',')],
+      '--name',
+      host,
+      '--data-dir',
+      this.#etcdData(host),
+      '--log-level',
+      'error',
+      '--listen-client-urls',
+      `${this.#etcdUrl(host)},http://127.0.0.1:${ETCD_PORT}`,
+      '--advertise-client-urls',
+      this.#etcdUrl(host),
+      '--listen-peer-urls',
+      peerUrl,
+      '--initial-advertise-peer-urls',
+      peerUrl,
+      '--initial-cluster',
+      members.join(','),
     ])
   }
 

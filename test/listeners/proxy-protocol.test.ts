@@ -190,10 +190,18 @@ describeBothModes('PROXY protocol', () => {
   it('accepts both header versions from a real HAProxy with health checks enabled', async () => {
     const [first = 0, second = 0] = await freePorts(2)
     const haproxy = await startHaproxy(directory, [
-      ...['defaults', 'mode tcp', 'timeout connect 5s', 'timeout client 1m', 'timeout server 1m'],
-      ...['listen one', `bind 127.0.0.1:${first}`, `source ${BALANCER}`],
+      'defaults',
+      'mode tcp',
+      'timeout connect 5s',
+      'timeout client 1m',
+      'timeout server 1m',
+      'listen one',
+      `bind 127.0.0.1:${first}`,
+      `source ${BALANCER}`,
       `server broker 127.0.0.1:${broker.port} send-proxy check inter 100`,
-      ...['listen two', `bind 127.0.0.1:${second}`, `source ${BALANCER}`],
+      'listen two',
+      `bind 127.0.0.1:${second}`,
+      `source ${BALANCER}`,
       `server broker 127.0.0.1:${broker.port} send-proxy-v2 check inter 100`,
     ])
     try {

@@ -32,8 +32,14 @@ describe('client events', () => {
     })
     third.send({ cmd: 'disconnect' })
     assert.deepEqual(historyOf(harness, 'a'), [
-      ...['connected', 'taken-over taken-over', 'connected', 'disconnected lost', 'session-ended expired'],
-      ...['connected', 'disconnected left', 'session-ended connection'],
+      'connected',
+      'taken-over taken-over',
+      'connected',
+      'disconnected lost',
+      'session-ended expired',
+      'connected',
+      'disconnected left',
+      'session-ended connection',
     ])
   })
 
@@ -73,8 +79,11 @@ describe('client events', () => {
     )
     slow.vanish()
     assert.deepEqual(historyOf(harness, 'slow'), [
-      ...['connected', 'subscribed', 'dropping'],
-      ...['disconnected lost', 'session-ended connection'],
+      'connected',
+      'subscribed',
+      'dropping',
+      'disconnected lost',
+      'session-ended connection',
     ])
     const dropped = harness.events.flatMap(event => (event.kind === 'disconnected' ? event.dropped : []))
     assert.ok(harness.broker.stats.droppedSlowConsumer > 0)

@@ -77,8 +77,18 @@ describeNative('clients on other TLS libraries', function () {
   describe('OpenSSL', () => {
     itExchangesMessages(
       (port, mode, caFile, ...[cert, key = '']) => [
-        ...['openssl', 's_client', '-quiet', '-verify_quiet', '-verify_return_error', '-CAfile', caFile],
-        ...['-connect', `127.0.0.1:${port}`, '-servername', 'localhost', ...mode.split(' ')],
+        'openssl',
+        's_client',
+        '-quiet',
+        '-verify_quiet',
+        '-verify_return_error',
+        '-CAfile',
+        caFile,
+        '-connect',
+        `127.0.0.1:${port}`,
+        '-servername',
+        'localhost',
+        ...mode.split(' '),
         ...(cert === undefined ? [] : ['-cert', cert, '-key', key]),
       ],
       { '-tls1_3': 'native', '-tls1_2': 'native', '-maxfraglen 512': 'node' },

@@ -402,8 +402,18 @@ describe('a node with workers', function () {
     assert.match(many.stderr, /node\.workers .*got 65/)
     await start(2)
     const taken = await spawnCli([
-      ...['start', '--node.workers', '2', '--node.dataDir', join(dataDir, 'other'), '--auth.anonymous'],
-      ...['--mqtt.host', '127.0.0.1', '--mqtt.port', String(node.mqttPort), '--admin.port', '0'],
+      'start',
+      '--node.workers',
+      '2',
+      '--node.dataDir',
+      join(dataDir, 'other'),
+      '--auth.anonymous',
+      '--mqtt.host',
+      '127.0.0.1',
+      '--mqtt.port',
+      String(node.mqttPort),
+      '--admin.port',
+      '0',
     ])
     assert.equal(taken.code, 1)
     assert.match(taken.stderr, /is in use by another process/)

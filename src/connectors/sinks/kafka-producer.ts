@@ -20,8 +20,12 @@ const REJECTED = ['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE', 'INVALID_RECORD'
 const AMBIGUOUS = ['CORRUPT_MESSAGE', 'POLICY_VIOLATION']
 /** Errors after which the sink needs a new producer id, or has to read its credentials again. */
 const FATAL = [
-  ...['OUT_OF_ORDER_SEQUENCE_NUMBER', 'UNKNOWN_PRODUCER_ID', 'INVALID_PRODUCER_EPOCH', 'PRODUCER_FENCED'],
-  ...['TOPIC_AUTHORIZATION_FAILED', 'CLUSTER_AUTHORIZATION_FAILED'],
+  'OUT_OF_ORDER_SEQUENCE_NUMBER',
+  'UNKNOWN_PRODUCER_ID',
+  'INVALID_PRODUCER_EPOCH',
+  'PRODUCER_FENCED',
+  'TOPIC_AUTHORIZATION_FAILED',
+  'CLUSTER_AUTHORIZATION_FAILED',
 ]
 /** A write is suspected if a responsive broker closes the connection on it this often in a row. */
 const RESETS_MAX = 2

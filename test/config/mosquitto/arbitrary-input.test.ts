@@ -31,19 +31,18 @@ const anyLine = fc
   .map(parts => parts.join(''))
 const validLine = fc.oneof(
   fc.constantFrom(
-    ...['allow_anonymous true', 'listener_allow_anonymous false', 'password_file p', 'protocol websockets'],
-    ...[
-      'certfile c\nkeyfile k',
-      'certfile d\nkeyfile k\ncafile a\nrequire_certificate 1',
-      'enable_proxy_protocol 2',
-    ],
-    ...[
-      'use_identity_as_username true',
-      'socket_domain ipv4',
-      'listener 8080',
-      'listener 7883 ::1',
-      'acl_file a',
-    ],
+    'allow_anonymous true',
+    'listener_allow_anonymous false',
+    'password_file p',
+    'protocol websockets',
+    'certfile c\nkeyfile k',
+    'certfile d\nkeyfile k\ncafile a\nrequire_certificate 1',
+    'enable_proxy_protocol 2',
+    'use_identity_as_username true',
+    'socket_domain ipv4',
+    'listener 8080',
+    'listener 7883 ::1',
+    'acl_file a',
   ),
   fc.integer({ min: 0, max: 65_535 }).map(port => `listener ${port}`),
   fc

@@ -43,9 +43,15 @@ describe('PostgreSQL behind PgBouncer in transaction mode', function () {
     directory = await mkdtemp(join(tmpdir(), 'grapevine-pgbouncer-'))
     const file = join(directory, 'pgbouncer.ini')
     const lines = [
-      ...['[databases]', `postgres = host=127.0.0.1 port=${server.port} user=admin`, '[pgbouncer]'],
-      ...['listen_addr = 127.0.0.1', `listen_port = ${port}`, 'unix_socket_dir =', 'auth_type = any'],
-      ...['pool_mode = transaction', 'default_pool_size = 1'],
+      '[databases]',
+      `postgres = host=127.0.0.1 port=${server.port} user=admin`,
+      '[pgbouncer]',
+      'listen_addr = 127.0.0.1',
+      `listen_port = ${port}`,
+      'unix_socket_dir =',
+      'auth_type = any',
+      'pool_mode = transaction',
+      'default_pool_size = 1',
     ]
     await writeFile(file, lines.join('\n') + '\n')
     await Promise.all([chmod(directory, 0o755), chmod(file, 0o644)])

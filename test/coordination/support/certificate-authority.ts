@@ -44,8 +44,21 @@ export class CertificateAuthority {
     writeFileSync(extensions, `subjectAltName=${altName}\nextendedKeyUsage=serverAuth,clientAuth\n`)
     openssl('req', ...newKey, '-subj', `/CN=${name}`, '-keyout', files.keyFile, '-out', request)
     openssl(
-      ...['x509', '-req', '-in', request, '-CA', this.caFile, '-CAkey', this.#caKey, '-CAcreateserial'],
-      ...['-days', '2', '-extfile', extensions, '-out', files.certFile],
+      'x509',
+      '-req',
+      '-in',
+      request,
+      '-CA',
+      this.caFile,
+      '-CAkey',
+      this.#caKey,
+      '-CAcreateserial',
+      '-days',
+      '2',
+      '-extfile',
+      extensions,
+      '-out',
+      files.certFile,
     )
     return files
   }

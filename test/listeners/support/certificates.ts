@@ -12,19 +12,23 @@ export class Certificates {
   make(name: string): TlsFiles {
     const files = { certFile: join(this.dir, `${name}.crt`), keyFile: join(this.dir, `${name}.key`) }
     openssl(
-      ...[
-        'req',
-        '-x509',
-        '-newkey',
-        'ec',
-        '-pkeyopt',
-        'ec_paramgen_curve:prime256v1',
-        '-nodes',
-        '-days',
-        '2',
-      ],
-      ...['-subj', `/CN=${name}`, '-addext', 'subjectAltName=IP:127.0.0.1'],
-      ...['-keyout', files.keyFile, '-out', files.certFile],
+      'req',
+      '-x509',
+      '-newkey',
+      'ec',
+      '-pkeyopt',
+      'ec_paramgen_curve:prime256v1',
+      '-nodes',
+      '-days',
+      '2',
+      '-subj',
+      `/CN=${name}`,
+      '-addext',
+      'subjectAltName=IP:127.0.0.1',
+      '-keyout',
+      files.keyFile,
+      '-out',
+      files.certFile,
     )
     return files
   }

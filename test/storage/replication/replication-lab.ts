@@ -25,21 +25,17 @@ import { openIntegrity } from '../../../sim/world/sim-startup.ts'
 const nextOpening = openingIds()
 
 export const OWNER_KEYS = [
-  ...[
-    'coordination/epoch',
-    'outbox/z/0000000000000001',
-    'seen-life',
-    'seen/1',
-    'session/a/0',
-    'session/a/1/x',
-  ],
-  ...[
-    'session/a/2/0000000000000001',
-    'session/a/2/0000000000000002',
-    'session/b/0',
-    'session/b/1/é',
-    'session/ü/0',
-  ],
+  'coordination/epoch',
+  'outbox/z/0000000000000001',
+  'seen-life',
+  'seen/1',
+  'session/a/0',
+  'session/a/1/x',
+  'session/a/2/0000000000000001',
+  'session/a/2/0000000000000002',
+  'session/b/0',
+  'session/b/1/é',
+  'session/ü/0',
 ]
 
 interface Process {
