@@ -4,7 +4,9 @@ const cores = ['src/mqtt', 'src/storage', 'src/mesh', 'src/listeners', 'gossip',
 const otherFolders =
   'admin|auth|backup|config|data-tools|embedding|health|http|listeners|managed-etcd|mesh|mqtt|node|observability|postgres|schemas|storage|system|webhooks|workers'
 
-/** Every remaining folder of src is a feature above the MQTT core. Like the cores, features run in the simulator, except for their adapters. */
+/**
+ * Every remaining folder of src is a feature above the MQTT core. Like the cores, features run in the simulator, except for their adapters.
+ */
 const features = `^src/(?!(?:${otherFolders})/)[^/]+/`
 const featureAdapters = '^src/(connectors/(types|mapping|sinks)|rules/pipeline)/'
 

@@ -36,7 +36,9 @@ export interface CoordinatorOptions extends NodeLeaseOptions {
   readonly endsAbandonedSessions?: boolean
   readonly cluster: string
   readonly nodeId: NodeId
-  /** Id of the data directory this process has locked. An earlier incarnation on it with the same `lockId` is deregistered without waiting. */
+  /**
+   * Id of the data directory this process has locked. An earlier incarnation on it with the same `lockId` is deregistered without waiting.
+   */
   readonly dataDirId?: string | undefined
   /** See `MemberDescription.lockId`. */
   readonly lockId?: string | undefined

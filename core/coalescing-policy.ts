@@ -13,10 +13,14 @@ const FLEET_PER_SECOND_MIN = 750
 const WINDOW_MS = 200
 /** At a lower rate, most sleeps would collect nothing. */
 const PER_SECOND_MIN = 250
-/** The share of time that the event loop is busy near saturation. Coalescing itself lowers it, so it ends at a lower share than it begins. */
+/**
+ * The share of time that the event loop is busy near saturation. Coalescing itself lowers it, so it ends at a lower share than it begins.
+ */
 const UTILIZATION_TO_BEGIN = 0.9
 const UTILIZATION_TO_CONTINUE = 0.75
-/** Below this share of busy time, most turns handle one or two packets, so their output gains nothing by waiting for the end of the turn. */
+/**
+ * Below this share of busy time, most turns handle one or two packets, so their output gains nothing by waiting for the end of the turn.
+ */
 const LIGHT_UTILIZATION_MAX = 0.4
 /** Further output before the event loop next waits is a burst, and shares its writes. */
 const EARLY_WRITES_MAX = 4

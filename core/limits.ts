@@ -83,7 +83,9 @@ export const limits = {
   /** Unless `sessions.inflightMax` is set: the in-flight window without a Receive Maximum, and the highest one that is honoured. */
   inflightDefault: 32,
   requestedInflightMax: 1024,
-  /** Bytes in flight at which a wide window closes; `wideWindowBytesMin` applies once all sessions have `inflightBytesTotalMax` in flight. */
+  /**
+   * Bytes in flight at which a wide window closes; `wideWindowBytesMin` applies once all sessions have `inflightBytesTotalMax` in flight.
+   */
   wideWindowBytesMax: 16 * 1024 * 1024,
   wideWindowBytesMin: 512 * 1024,
   inflightBytesTotalMax: 256 * 1024 * 1024,
@@ -217,7 +219,9 @@ export const limits = {
   pausesMax: 32,
   /** Memory for tombstones of retained messages; beyond it the oldest are dropped as if they had expired (counted; PROTOCOL 10.2). */
   retainedTombstoneBytesMax: 64 * 1024 * 1024,
-  /** Younger tombstones may exceed that limit: a deletion must reach all members, and their coverage must show it, before it is forgotten. */
+  /**
+   * Younger tombstones may exceed that limit: a deletion must reach all members, and their coverage must show it, before it is forgotten.
+   */
   retainedTombstoneMsMin: 30_000,
   /** Size of the LRU cache for payloads of large retained messages that other nodes store. */
   retainedCacheBytesMax: 64 * 1024 * 1024,
@@ -297,7 +301,9 @@ export const limits = {
   routeLogBytesMax: 1024 * 1024,
   /** Entries in the interest change log; beyond it a new snapshot is written. A large snapshot allows more. */
   routeLogValuesMax: 512,
-  /** Default quota of a managed etcd, and the largest that etcd recommends. Its own default of 2 GiB is too small for ten million sessions. */
+  /**
+   * Default quota of a managed etcd, and the largest that etcd recommends. Its own default of 2 GiB is too small for ten million sessions.
+   */
   managedEtcdQuotaBytes: 8 * 1024 * 1024 * 1024,
   /** The share of the coordination store's quota up to which etcd mode may fill it. Persistent sessions are refused from 0.8. */
   etcdQuotaShareMax: 0.7,
@@ -351,7 +357,9 @@ export const limits = {
   backlogReportBytesMax: 2 * 1024 * 1024,
   /** Timeout for a migrating session to arrive. */
   transferMs: 20_000,
-  /** Previous owners from which a migrated session still accepts queued messages; beyond it the oldest is dropped, unless it has a backlog. */
+  /**
+   * Previous owners from which a migrated session still accepts queued messages; beyond it the oldest is dropped, unless it has a backlog.
+   */
   tailMarksMax: 8,
   /** Longest wait of a migrated session for older messages that a live member holds; newer ones then overtake them (counted). */
   tailWaitMs: 30_000,

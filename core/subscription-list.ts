@@ -2,8 +2,8 @@
  * All subscriptions of one session as a single string. The journal stores it in one row, and the routing index can adopt it unchanged.
  *
  * The string begins with the common prefix of the filters, such as `devices/7/`. The entries follow, sorted by filter: NUL, the rest of the
- * filter, NUL, `#`, one character of flags, the decimal subscription identifier if there is one, and `,` with `fromPosition` if that is set.
- * No filter contains NUL [MQTT-4.7.3-2].
+ * filter, NUL, `#`, one character of flags, the decimal subscription identifier if there is one, and `,` with `fromPosition` if that is
+ * set. No filter contains NUL [MQTT-4.7.3-2].
  */
 import type { SubscriptionRecord } from './ports/storage/session-journal.ts'
 import type { QoS } from './qos.ts'

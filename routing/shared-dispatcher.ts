@@ -51,7 +51,9 @@ export class SharedDispatcher {
     this.#ids = ids
   }
 
-  /** Routes to the matching shared subscriptions. `dispatched` lists those to skip, because an earlier attempt already dispatched to them. */
+  /**
+   * Routes to the matching shared subscriptions. `dispatched` lists those to skip, because an earlier attempt already dispatched to them.
+   */
   route(
     publication: Publication,
     interested: readonly NodeId[],

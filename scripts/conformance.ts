@@ -1,6 +1,6 @@
 /**
- * Writes docs/reference/CONFORMANCE.md from the titles of the tests. Exits 1 if a test or an exemption cites an unknown MQTT statement, or if an
- * exempt statement has a test.
+ * Writes docs/reference/CONFORMANCE.md from the titles of the tests. Exits 1 if a test or an exemption cites an unknown MQTT statement, or
+ * if an exempt statement has a test.
  *   --check   writes nothing, and also exits 1 if the document is stale
  *   --strict  also exits 1 if a normative statement has neither a test nor an exemption
  */

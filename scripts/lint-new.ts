@@ -1,4 +1,7 @@
-/** Like `npm run lint`, for the files that have changed since the latest release. That release passed the full check, which takes ten CPU minutes. */
+/**
+ * Like `npm run lint`, for the files that have changed since the latest release. That release passed the full check, which takes ten CPU
+ * minutes.
+ */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { releases } from '../test/compat/released.ts'
 

@@ -7,7 +7,10 @@ import { LEVEL_1_BYTES } from '../../src/storage/compaction/space-reclaimer.ts'
 import { WRITE_BUFFER_BYTES } from '../../src/storage/write-buffer.ts'
 import { SHORT_EXPIRY_SECONDS } from './age-workload.ts'
 
-/** The sizes of the caches, ring buffers and lists of incarnations that the workload fills. With their defaults, it needs a third of `FILLING_RUN_MS`. */
+/**
+ * The sizes of the caches, ring buffers and lists of incarnations that the workload fills. With their defaults, it needs a third of
+ * `FILLING_RUN_MS`.
+ */
 const FILLED_LIMITS = [
   'seenIdsKeptMax',
   'clientHistoryEventsMax',

@@ -24,7 +24,10 @@ export interface SoakSpec {
   updatesPerSecond: number
 }
 
-/** Each client sends a message, receives one and pings once per minute. It reconnects and updates its status once per hour. A flag of 0 is derived. */
+/**
+ * Each client sends a message, receives one and pings once per minute. It reconnects and updates its status once per hour. A flag of 0 is
+ * derived.
+ */
 export function soakSpec({
   workers,
   topics,

@@ -25,7 +25,10 @@ export class AdminClient {
   #http: HttpClient | undefined
   #login: Login
 
-  /** Without `token`, it signs in with the generated token of a node on this machine. `ca` holds the PEM certificates that replace Node's default CAs. */
+  /**
+   * Without `token`, it signs in with the generated token of a node on this machine. `ca` holds the PEM certificates that replace Node's
+   * default CAs.
+   */
   constructor(url: string, token: string | undefined, ca?: string, prefix = '') {
     this.url = url
     // A token from a file or a Kubernetes secret often ends with a newline.

@@ -4,7 +4,9 @@ import { containerStartArguments, defaultConfigFile } from '../container.ts'
 /** The address on which a node that listens on all interfaces is reached from its own container. */
 const LOOPBACKS: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::': '::1' }
 
-/** Returns the admin URL and token in this container's configuration. Undefined outside a container, and if the configuration is invalid. */
+/**
+ * Returns the admin URL and token in this container's configuration. Undefined outside a container, and if the configuration is invalid.
+ */
 export async function containerNode(): Promise<{ url: string; token: string | undefined } | undefined> {
   if (containerStartArguments() === undefined && defaultConfigFile() === undefined) return undefined
   const { configSources } = await import('../config-flags.ts')

@@ -13,7 +13,10 @@ export interface Login {
   readonly token: string | undefined
 }
 
-/** Answers a node's challenge (see token-challenge.ts). Returns undefined unless `url` is on this machine. Throws if the token is unreadable. */
+/**
+ * Answers a node's challenge (see token-challenge.ts). Returns undefined unless `url` is on this machine. Throws if the token is
+ * unreadable.
+ */
 export async function localLogin(url: string, challenge: TokenChallenge): Promise<Login | undefined> {
   const { file, nonce } = challenge
   const target = new URL(url)

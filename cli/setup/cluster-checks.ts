@@ -26,7 +26,10 @@ export async function assertNoCluster({ config }: NodePlan): Promise<void> {
     )
 }
 
-/** Returns false if no quorum responds, as before the first start. Throws CLUSTER_TOKEN_INVALID, SETUP_FAILED, NODE_ID_TAKEN or CLUSTER_CONFLICT. */
+/**
+ * Returns false if no quorum responds, as before the first start. Throws CLUSTER_TOKEN_INVALID, SETUP_FAILED, NODE_ID_TAKEN or
+ * CLUSTER_CONFLICT.
+ */
 export async function checkJoin(
   token: ClusterToken,
   { config, isVoter }: NodePlan,

@@ -153,7 +153,9 @@ export class OwnershipCheck {
     this.#lostKeys = []
   }
 
-  /** Stops if a key has changed or the store fails. The next resumption, or the end of this incarnation, deletes the rest. Never rejects. */
+  /**
+   * Stops if a key has changed or the store fails. The next resumption, or the end of this incarnation, deletes the rest. Never rejects.
+   */
   async #deleteLostKeys(entries: CoordinationEntry[]): Promise<void> {
     const { store, clock, presence } = this.#components
     const { generation } = presence
@@ -189,7 +191,8 @@ export class OwnershipCheck {
 
   /**
    * True if a session's newer record implies a failover that a replaced store has lost, and that has published or cancelled the will on
-   * this disk (PROTOCOL 11.4). That holds if the session changed owners in this node's last epoch, unless it was taken from this node directly.
+   * this disk (PROTOCOL 11.4). That holds if the session changed owners in this node's last epoch, unless it was taken from this node
+   * directly.
    */
   #hasSettledWill({ how, from, token }: StoredOwnership): boolean {
     const { epoch, nodeId } = this.#components

@@ -55,7 +55,9 @@ export class DirectoryFollower {
     this.#retry?.cancel()
   }
 
-  /** Makes the cache and the store agree, and resolves with the head's mod revision at that moment. Rejects with COORDINATION_UNAVAILABLE. */
+  /**
+   * Makes the cache and the store agree, and resolves with the head's mod revision at that moment. Rejects with COORDINATION_UNAVAILABLE.
+   */
   synchronize(): Promise<number> {
     if (this.#queued !== undefined) return this.#queued
     this.#queued = this.#running.then(() => {

@@ -5,7 +5,9 @@ const SERIES_PER_MAJOR = 1000
 
 const NO_DELETES = 'may refuse even deletes once it is full (NOSPACE), so ending sessions frees no space'
 
-/** etcd bugs that a node warns about; docs/operate/ETCD.md lists more. Each affects the releases before `fixedIn` in the same minor version. */
+/**
+ * etcd bugs that a node warns about; docs/operate/ETCD.md lists more. Each affects the releases before `fixedIn` in the same minor version.
+ */
 const FAULTS: readonly { readonly fixedIn: Version; readonly fault: string }[] = [
   { fixedIn: [3, 5, 3], fault: 'may leave its members with different data after a crash' },
   { fixedIn: [3, 4, 20], fault: NO_DELETES },

@@ -73,7 +73,8 @@ export class EtcdWatch implements CoordinationWatch {
   }
 
   #listen(stream: Stream, afterRevision: number): void {
-    // etcd3's listener would close the current connection even if this stream is on an earlier one, so watches would break each other forever.
+    // etcd3's listener would close the current connection even if this stream is on an earlier one, so watches would break each other
+    // forever.
     if (stream instanceof EventEmitter) stream.removeAllListeners('error')
     stream.on('data', response => this.#onResponse(stream, response))
     stream.on('error', error => this.#onEnd(stream, faultReason(error)))

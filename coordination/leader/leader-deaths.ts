@@ -2,10 +2,10 @@
  * Death records (`dead/…`): which incarnations have ended, and when.
  *
  * Every process remembers the members it saw disappear, so a new leader also knows of the old leader's death; other
- * deaths are inferred from witness lists and session records that name an absent incarnation. Invariant: the leader records a death only while the
- * incarnation has no member key and no peer lease, deletes the record if the incarnation returns, and leaves the incarnation's
- * sessions and their wills alone until `graceEndMs`. A drained node writes its own record, while it is still a member, and a
- * claim may write one too (`PreviousWills`).
+ * deaths are inferred from witness lists and session records that name an absent incarnation. Invariant: the leader records a death only
+ * while the incarnation has no member key and no peer lease, deletes the record if the incarnation returns, and leaves the incarnation's
+ * sessions and their wills alone until `graceEndMs`. A drained node writes its own record, while it is still a member, and a claim may
+ * write one too (`PreviousWills`).
  */
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { CoordinationEntry, CoordinationWatch } from '../../core/ports/coordination-store.ts'

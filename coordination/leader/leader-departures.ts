@@ -58,7 +58,10 @@ export class LeaderDepartures {
     })
   }
 
-  /** Ends the last incarnation of a node that has been down for the horizon, and retires the node if it owns no session. Returns true after a write. */
+  /**
+   * Ends the last incarnation of a node that has been down for the horizon, and retires the node if it owns no session. Returns true after
+   * a write.
+   */
   async end(term: LeaderTerm, node: KnownNode, census: Census): Promise<boolean> {
     const { keys, clock, random, logger, liveness, deaths, timeline, memberHorizonMs } = this.#context
     const { nodeId, incarnation, dataDirId, lockId, sameDirSince, protocolLevel, rejoinSequence } = node
@@ -127,7 +130,9 @@ export class LeaderDepartures {
     return (await term.write(compare, archiveWrites(keys, node.nodeId, node, record))) !== undefined
   }
 
-  /** No leader sees a pending member leave, or a node that stops together with the whole cluster. A recent incarnation may still register. */
+  /**
+   * No leader sees a pending member leave, or a node that stops together with the whole cluster. A recent incarnation may still register.
+   */
   async #reportUnobserved(term: LeaderTerm, { nodeId, incarnation, entry }: KnownNode): Promise<void> {
     const { store, keys, deaths } = this.#context
     if (entry.modRevision > this.#listedAt.previous) return

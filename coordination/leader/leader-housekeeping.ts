@@ -1,9 +1,10 @@
 /**
  * Garbage-collects the keys of ended incarnations and departed nodes in the coordination store (PROTOCOL 7.5).
  *
- * `lost/` keys tell a returning or restarting node what it no longer owns; they are deleted once their incarnation has ended, and the node has
- * read them or is not expected to. The death record and the witness list (`relies/`) are deleted once no session record, will or peer lease
- * remains. Invariant: a death record is deleted only after a complete count of the session records (`Census`) that started after the death.
+ * `lost/` keys tell a returning or restarting node what it no longer owns; they are deleted once their incarnation has ended, and the node
+ * has read them or is not expected to. The death record and the witness list (`relies/`) are deleted once no session record, will or peer
+ * lease remains. Invariant: a death record is deleted only after a complete count of the session records (`Census`) that started after the
+ * death.
  */
 import type { NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'

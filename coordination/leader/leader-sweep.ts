@@ -1,9 +1,9 @@
 /**
  * Scans the session records bucket by bucket: expires dead incarnations' sessions and counts all sessions.
  *
- * Only one bucket is in memory, or several small ones. Each bucket's next due time is kept, so after the full pass that follows a death, a bucket is
- * reread only for counting or when work may be due. Invariant: the leader never ends a session before its owner's recorded death plus
- * its expiry interval, or plus the member horizon if its node has left permanently, except through `EarlyExpiry`. A persistent session
+ * Only one bucket is in memory, or several small ones. Each bucket's next due time is kept, so after the full pass that follows a death, a
+ * bucket is reread only for counting or when work may be due. Invariant: the leader never ends a session before its owner's recorded death
+ * plus its expiry interval, or plus the member horizon if its node has left permanently, except through `EarlyExpiry`. A persistent session
  * is left to a newer live incarnation of its node, which is assumed to have it on disk (if it does not, the record stays); a session with
  * expiry 0 ends with its incarnation.
  */

@@ -39,8 +39,8 @@ export interface LeadershipListener {
 }
 
 /**
- * A promoted replica counts as draining. A leader with a stalled disk could not confirm the wills of failed nodes, and a pending member could
- * not publish them.
+ * A promoted replica counts as draining. A leader with a stalled disk could not confirm the wills of failed nodes, and a pending member
+ * could not publish them.
  */
 type ResignCause = 'drain' | 'stalled-disk' | 'pending'
 

@@ -2,8 +2,8 @@
  * The record of a former member (`former/<node>`, PROTOCOL 7.5). It replaces the keys of a node that was retired long ago. No node
  * loads or watches these records; they are read by id.
  *
- * Invariant: the record counts only while the node has no incarnation key. A process that returns under the id restores the node's keys from
- * it first, and is then fenced, or finds its disk stale, as if they had never been removed.
+ * Invariant: the record counts only while the node has no incarnation key. A process that returns under the id restores the node's keys
+ * from it first, and is then fenced, or finds its disk stale, as if they had never been removed.
  */
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import { partialFormat, type JsonFormat } from '../../core/json-format.ts'
@@ -63,7 +63,9 @@ export async function readFormerMember(
   return current === undefined && former !== undefined ? decodeFormerMember(former) : undefined
 }
 
-/** Restores the keys of a former member, as those of a retired node. Does nothing for any other id. Rejects with COORDINATION_UNAVAILABLE. */
+/**
+ * Restores the keys of a former member, as those of a retired node. Does nothing for any other id. Rejects with COORDINATION_UNAVAILABLE.
+ */
 export async function restoreFormerMember(
   context: StoreContext & Pick<CoordinationContext, 'clock' | 'random'>,
   nodeId: NodeId,

@@ -186,7 +186,10 @@ export class Registration {
     return [isAtRevision(keys.incarnation(nodeId), this.#claimRevision), isPresent(this.key)]
   }
 
-  /** Records this node as drained and retired, so that nothing need be kept for it. If the write fails, the leader records an ordinary death. */
+  /**
+   * Records this node as drained and retired, so that nothing need be kept for it. If the write fails, the leader records an ordinary
+   * death.
+   */
   noteDrained(): Promise<void> {
     const { keys, nodeId, clock } = this.#context
     const endedAtMs = clock.wallNow()
@@ -338,7 +341,8 @@ export class Registration {
 
   /**
    * Handles an incarnation key that changed since this process wrote it. Throws NODE_ID_TAKEN if the key is unreadable, names a later
-   * incarnation or has ended this one. Otherwise (for example, the store was replaced or the node was forgotten) rewrites it for this incarnation.
+   * incarnation or has ended this one. Otherwise (for example, the store was replaced or the node was forgotten) rewrites it for this
+   * incarnation.
    */
   async #claimAgain(entry: CoordinationEntry | undefined): Promise<void> {
     const { keys, nodeId, random } = this.#context

@@ -127,8 +127,8 @@ export class UnseenIncarnations {
   }
 
   /**
-   * Returns the witness lists of at least all non-members, or undefined if the store is unavailable. All lists together grow with the square
-   * of the members, and every member polls at once, so they are read only if this node may not know every non-member.
+   * Returns the witness lists of at least all non-members, or undefined if the store is unavailable. All lists together grow with the
+   * square of the members, and every member polls at once, so they are read only if this node may not know every non-member.
    */
   async #read(hasGap: boolean): Promise<readonly CoordinationEntry[] | undefined> {
     const { store, keys } = this.#context

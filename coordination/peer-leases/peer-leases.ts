@@ -5,8 +5,8 @@
  *   promise-refuse {witness, nodeId, incarnation, revision} → promise-refused {nodeId, incarnation, revision}   "grant that node no more"
  *
  * A node that cannot renew its store lease keeps serving while it holds peer leases from all other members (its witnesses).
- * Invariant: while `requester.isHeld` is true, `mayTakeFrom` is false for this incarnation on every node, even one this node has never seen,
- * unless the store was replaced or an operator has declared the incarnation ended (`grapevine nodes fence`, a data import).
+ * Invariant: while `requester.isHeld` is true, `mayTakeFrom` is false for this incarnation on every node, even one this node has never
+ * seen, unless the store was replaced or an operator has declared the incarnation ended (`grapevine nodes fence`, a data import).
  */
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import { isCount, type Fields } from '../../core/json-value.ts'

@@ -1,6 +1,7 @@
 /**
- * Detects that this node, or another worker of its machine, is cut off from a coordination store that most machines still reach (PROTOCOL 3.14). Its clients are then better
- * served by other nodes, so it fails readiness. The result has no effect on leases or ownership.
+ * Detects that this node, or another worker of its machine, is cut off from a coordination store that most machines still reach
+ * (PROTOCOL 3.14). Its clients are then better served by other nodes, so it fails readiness. The result has no effect on leases or
+ * ownership.
  */
 import { machineOf, type Member } from '../../core/ports/membership.ts'
 import type { CoordinationContext } from '../coordination-context.ts'

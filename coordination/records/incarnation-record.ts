@@ -17,7 +17,10 @@ export interface IncarnationRecord {
   readonly addresses?: readonly string[] | undefined
   /** First of the consecutive incarnations on `dataDirId`; a promoted replica counts as the same directory. Default: this incarnation. */
   readonly sameDirSince?: Incarnation | undefined
-  /** When the node began to use this data directory, in ms by its wall clock. Only the node writes it; if it is missing, the next start counts. */
+  /**
+   * When the node began to use this data directory, in ms by its wall clock. Only the node writes it; if it is missing, the next start
+   * counts.
+   */
   readonly sameDirSinceMs?: number | undefined
   /** True if the data directory held no sessions at that time. A new `dataDirId` alone does not show that, because a directory can move. */
   readonly wasDirEmpty?: boolean | undefined

@@ -58,7 +58,9 @@ export function coordinationKeys(cluster: string) {
     /** Key of an incarnation's acknowledgement of a mode switch phase; attached to its lease. */
     modeAck: (nodeId: NodeId, incarnation: Incarnation): string => `${keys.modeAcks}${nodeId}/${incarnation}`,
 
-    /** Prefix of the records that summarize one incarnation's subscriptions for mode `etcd`. They are attached to the incarnation's lease. */
+    /**
+     * Prefix of the records that summarize one incarnation's subscriptions for mode `etcd`. They are attached to the incarnation's lease.
+     */
     routesOf: (nodeId: NodeId, incarnation: Incarnation): string => `${root}routes/${nodeId}/${incarnation}/`,
 
     /** Key of a node's incarnation record. It is rewritten at each start; that write's epoch and revision give the incarnation. */

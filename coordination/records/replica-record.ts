@@ -19,7 +19,9 @@ export interface ReplicaRecord {
   readonly disks: readonly string[]
   /** After a failover: the node that hosts the promoted replica. */
   readonly promotedReplica?: NodeId | undefined
-  /** The incarnation of `promotedReplica` that promoted the replica. Written only by a promotion that leaves another replica in `replicas`. */
+  /**
+   * The incarnation of `promotedReplica` that promoted the replica. Written only by a promotion that leaves another replica in `replicas`.
+   */
   readonly promotedBy?: Incarnation
   /** In-sync replicas: each has everything that was acknowledged. */
   readonly replicas: readonly NamedReplica[]

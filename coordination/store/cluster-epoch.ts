@@ -77,7 +77,9 @@ export class ClusterEpoch {
     return this.#remembered !== undefined
   }
 
-  /** True if `incarnation` is from an earlier epoch, and had begun when this data directory last belonged to a member with a replica record. */
+  /**
+   * True if `incarnation` is from an earlier epoch, and had begun when this data directory last belonged to a member with a replica record.
+   */
   wasKnownBeforeRestore(incarnation: Incarnation = Infinity): boolean {
     const mark = this.#remembered
     if (mark?.title === undefined || incarnation >= incarnationAt(this.#current, 0)) return false

@@ -1,6 +1,6 @@
 /**
- * Sends a payload to a peer once, however many migrating sessions have it (PROTOCOL 1.15). A frame's large payloads are attached to it, each
- * with an id, and an attachment that the peer already has consists of that id alone. coordination/WIRE.md has the layout.
+ * Sends a payload to a peer once, however many migrating sessions have it (PROTOCOL 1.15). A frame's large payloads are attached to it,
+ * each with an id, and an attachment that the peer already has consists of that id alone. coordination/WIRE.md has the layout.
  *
  * Ids are valid for one generation, which the sender ends to bound the memory on both sides. Invariant: a peer is taken to have a payload
  * only after a frame with its bytes was queued on the current link, which delivers in order.

@@ -130,7 +130,8 @@ export class SessionHandoff {
     }
     const self = { nodeId, incarnation: this.#context.ownIncarnation() }
     const prefix = keys.handoffsBetween(owner, self)
-    // An owner without a link has usually crashed. Requests for all its clients would overload the store, and cost healthy nodes their leases.
+    // An owner without a link has usually crashed. Requests for all its clients would overload the store, and cost healthy nodes their
+    // leases.
     if (this.#watches.has(prefix) && !this.#responsive.has(owner.nodeId))
       return Promise.resolve('unreachable')
     this.stats.asked++

@@ -26,7 +26,9 @@ export const TAIL_BYTE = 2
 
 /** Progress states of a tail frame, sent as the index in this list. */
 export const tailEnds: readonly TailFrame['end'][] = ['more', 'caught-up', 'complete', 'complete']
-/** `complete`, followed by the latest member join that the sender has seen. Release 0.7.0 sends code 2, without it, while the link is down. */
+/**
+ * `complete`, followed by the latest member join that the sender has seen. Release 0.7.0 sends code 2, without it, while the link is down.
+ */
 export const COMPLETE_WITH_JOIN = 3
 
 export interface TailPorts {

@@ -23,7 +23,9 @@ interface WillsContext extends Pick<CoordinationContext, 'store' | 'clock' | 'ke
   readonly isFromBackup: (entry: CoordinationEntry) => boolean
 }
 
-/** A claim proceeds after this time without a confirmation. Its client's messages still follow the will, because they take the same path. */
+/**
+ * A claim proceeds after this time without a confirmation. Its client's messages still follow the will, because they take the same path.
+ */
 const CONFIRMATION_MS = 3000
 const DELETE_TIMEOUT_MS = 3000
 

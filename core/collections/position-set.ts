@@ -2,8 +2,8 @@ const WORD_BITS = 32
 
 /**
  * A set of message positions, stored as a run-length encoded bitmap. Positions are mostly added in ascending order and removed from the
- * front, so a set of millions usually has three runs. If messages leave in any other order, a position takes half a byte at most, unless the
- * set is so sparse that most words are empty.
+ * front, so a set of millions usually has three runs. If messages leave in any other order, a position takes half a byte at most, unless
+ * the set is so sparse that most words are empty.
  */
 export class PositionSet {
   /**

@@ -1,7 +1,9 @@
 import { TopicHasher } from '../interest-hash.ts'
 import { HashSlots } from './hash-slots.ts'
 
-/** Maps strings to small, distinct slot numbers. It is faster to fill than a large `Map`, which misses the CPU cache several times per key. */
+/**
+ * Maps strings to small, distinct slot numbers. It is faster to fill than a large `Map`, which misses the CPU cache several times per key.
+ */
 export class StringSlots {
   readonly #hasher: TopicHasher
   readonly #table = new HashSlots()

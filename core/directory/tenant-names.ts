@@ -63,7 +63,10 @@ export function fullTopic(tenant: string, topic: string): string {
     : queue + fullName(tenant, topic.slice(queue.length))
 }
 
-/** Returns the prefix of a tenant's topics that begin with `$`. They have a tree of their own, so that `#` does not match them [MQTT-4.7.2-1]. */
+/**
+ * Returns the prefix of a tenant's topics that begin with `$`. They have a tree of their own, so that `#` does not match them
+ * [MQTT-4.7.2-1].
+ */
 export function dollarPrefix(tenant: string): string {
   return `${TENANT_PREFIX}${tenant}$/`
 }

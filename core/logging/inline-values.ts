@@ -1,4 +1,6 @@
-/** A connector's definition names its secrets' files, but an operator may also have put a credential in an HTTP sink's `headers` or `url`. */
+/**
+ * A connector's definition names its secrets' files, but an operator may also have put a credential in an HTTP sink's `headers` or `url`.
+ */
 import { isPublicPlace, mapUrlValues, REDACTED, type ValueMapper } from './redaction.ts'
 
 export interface InlineDefinition {

@@ -29,7 +29,10 @@ export function receiverOf({ kind, name }: Pick<Discard, 'kind' | 'name'>): Rece
     : { type: 'queue', name: queueOfPartition(partition) }
 }
 
-/** A client chooses its id and its topics, and each can take 64 KiB. The result is a copy, because a slice would keep the whole text in memory. */
+/**
+ * A client chooses its id and its topics, and each can take 64 KiB. The result is a copy, because a slice would keep the whole text in
+ * memory.
+ */
 export function shortened(text: string): string {
   const lengthMax = limits.lossTextLengthMax
   return text.length <= lengthMax ? text : Buffer.from(`${text.slice(0, lengthMax)}…`).toString()

@@ -180,7 +180,9 @@ export interface AccessPolicy {
   readonly rules?: AccessRules
   /** Present with `auth.http.authorize.url`. It applies to the clients that connect while it is set. */
   readonly authorizer?: TopicAuthorizer | undefined
-  /** Present with `auth.bindClientIds` and a source of users. Returns the `ClaimRequest.user` for a user name, which is empty if anonymous. */
+  /**
+   * Present with `auth.bindClientIds` and a source of users. Returns the `ClaimRequest.user` for a user name, which is empty if anonymous.
+   */
   readonly userTag?: (username: string) => string
   /** Whether a file, the directory or PostgreSQL lists the user. `unknown`: PostgreSQL has yet to answer. */
   readonly userStatus?: (username: string) => 'listed' | 'absent' | 'unknown'

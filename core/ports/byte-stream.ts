@@ -35,7 +35,9 @@ export interface ByteStream {
    * operator's time until the first probe, or 0.
    */
   probeWhenIdle?(idleSecondsMax: number): void
-  /** Call periodically with the time since the last call. A stream that may pass through an HTTP proxy then keeps itself from being idle. */
+  /**
+   * Call periodically with the time since the last call. A stream that may pass through an HTTP proxy then keeps itself from being idle.
+   */
   heartbeat?(elapsedMs: number): void
   /** Call once, before the first event. */
   listen(listener: ByteStreamListener): void

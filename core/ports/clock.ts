@@ -12,7 +12,9 @@ export interface Timer {
 export interface Clock {
   /** Monotonic, fractional ms from an arbitrary origin. In a simulation it does not advance while a task runs. */
   now(): number
-  /** Milliseconds since the Unix epoch. May jump either way, so measure elapsed time within a process with `now`. See also `ClusterClock`. */
+  /**
+   * Milliseconds since the Unix epoch. May jump either way, so measure elapsed time within a process with `now`. See also `ClusterClock`.
+   */
   wallNow(): number
   /** Whole ms of system suspend that `now` has not counted, from an arbitrary origin; a real clock returns 0 outside Linux. */
   suspendedMs(): number

@@ -47,7 +47,9 @@ export interface MemberDescription {
   readonly adminUrl: string
   /** When the broker started to join, in wall clock ms. */
   readonly startedAtMs: number
-  /** Identifies the data directory and its host; for a promoted replica, it is `HostedReplica.disk`. A cloned machine has the same value. */
+  /**
+   * Identifies the data directory and its host; for a promoted replica, it is `HostedReplica.disk`. A cloned machine has the same value.
+   */
   readonly dataDirId?: string
   /**
    * Identifies the lock on the data directory until the machine reboots, so an earlier incarnation with the same value has exited. Absent
@@ -98,7 +100,10 @@ export interface MemberDescription {
   readonly promotedReplica?: NodeId
   /** `PROTOCOL_LEVEL` of the member's release; absent for releases up to 0.3.0. */
   readonly protocolLevel?: number
-  /** The latest queue resize (`QueueDeclaration.resizeNumber`) whose new partitions the member is ready to route to; absent for release 0.1.0. */
+  /**
+   * The latest queue resize (`QueueDeclaration.resizeNumber`) whose new partitions the member is ready to route to; absent for release
+   * 0.1.0.
+   */
   readonly routedResizeNumber?: number
   /** The default of `retained.messagesMax` on the member's machine; absent if the key is set, and for releases up to 0.7.0. */
   readonly retainedMessagesDefault?: number | undefined

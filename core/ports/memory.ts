@@ -13,8 +13,8 @@ export interface MemoryResources {
   /** Cheap enough to call often. */
   heap(): HeapUsage
   /**
-   * Returns the memory that the kernel cannot reclaim, in all processes that share this one's limit: its container's, or else the machine's.
-   * Undefined if it cannot be measured. It reads several files.
+   * Returns the memory that the kernel cannot reclaim, in all processes that share this one's limit: its container's, or else the
+   * machine's. Undefined if it cannot be measured. It reads several files.
    */
   systemMemory(): MemoryUsage | undefined
   /** Runs a synchronous garbage collection if the runtime allows it. That can take a second or more on a large heap. */

@@ -6,7 +6,9 @@ import type { MessageOrigin } from './rules.ts'
 /** The message to publish, or why there is none. A refusal with 0x97 Quota exceeded is temporary, so the publisher should retry. */
 export type HookVerdict = Publication | Refusal | 'dropped'
 
-/** The operator's `onPublish` hook. It runs after the ACL and before the rules. Each publisher keeps its order by making one call at a time. */
+/**
+ * The operator's `onPublish` hook. It runs after the ACL and before the rules. Each publisher keeps its order by making one call at a time.
+ */
 export interface PublishHook {
   readonly metrics: readonly Metric[]
   matches(topic: string): boolean

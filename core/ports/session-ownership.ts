@@ -197,8 +197,8 @@ export interface DepartingSessions {
    */
   handedOver(clientId: ClientId): void
   /**
-   * Aborts a migration that can no longer succeed. The session stays here, to be claimed by the next CONNECT. After `handedOver`, this node's
-   * state is stale, so the session is deleted instead.
+   * Aborts a migration that can no longer succeed. The session stays here, to be claimed by the next CONNECT. After `handedOver`, this
+   * node's state is stale, so the session is deleted instead.
    */
   thaw(clientId: ClientId): void
   /** Returns at most `messagesMax` messages of the migration tail, starting at `position`. */
@@ -287,7 +287,9 @@ export interface SessionOwnership {
   claimAtOnce(request: ClaimRequest): FencingToken | undefined
   /** Returns the binding of a session that this node owns; undefined if it is not owned here or not bound. */
   boundUser(clientId: ClientId): string | undefined
-  /** Sets the binding to a user tag or `RELEASED`, with immediate effect. Resolves to true once it is stored, false on failure or timeout. */
+  /**
+   * Sets the binding to a user tag or `RELEASED`, with immediate effect. Resolves to true once it is stored, false on failure or timeout.
+   */
   bind(clientId: ClientId, token: FencingToken, user: string): Promise<boolean>
   /** Releases ownership lazily, unless another claim has replaced it in the meantime. */
   release(clientId: ClientId, token: FencingToken): void

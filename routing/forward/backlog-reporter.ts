@@ -1,9 +1,9 @@
 /**
- * Tells senders for which subscriptions this node has no space, so that they refuse new messages for them (PROTOCOL 1.7). Once acknowledged,
- * such a message could only be deferred, and would hold up all later forwards from its sender.
+ * Tells senders for which subscriptions this node has no space, so that they refuse new messages for them (PROTOCOL 1.7). Once
+ * acknowledged, such a message could only be deferred, and would hold up all later forwards from its sender.
  *
- * Invariant: a report lasts only while the link stays up, and either its queue refuses publishers (PROTOCOL 1.17), or its subscription would
- * add to the backlog of a node that cannot hand over.
+ * Invariant: a report lasts only while the link stays up, and either its queue refuses publishers (PROTOCOL 1.17), or its subscription
+ * would add to the backlog of a node that cannot hand over.
  */
 import type { NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'

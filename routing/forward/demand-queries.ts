@@ -67,7 +67,9 @@ export class DemandQueries {
   }
 }
 
-/** Returns the demand of this node's members: the free windows of the idle ones or, under a keyed strategy, the space of each key's owner. */
+/**
+ * Returns the demand of this node's members: the free windows of the idle ones or, under a keyed strategy, the space of each key's owner.
+ */
 export function localDemand(local: LocalRouter, query: DemandQuery): Demand {
   const { messages } = query
   const group = messages[0] && findGroup(local.groups(messages[0].topic), query)

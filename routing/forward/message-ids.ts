@@ -2,8 +2,8 @@
  * Assigns message ids (PROTOCOL 6): this node's incarnation and a counter.
  *
  * There are two series. Publications routed immediately are numbered from 1 and normally reach a peer in ascending order, so receivers can
- * track them cheaply. Reserved numbers, for wills, start at `FIRST_WILL_NUMBER` and may be published at any later time. A restart repeats no
- * id, because each run has a new incarnation (but see PROTOCOL 14.3 for imported data directories).
+ * track them cheaply. Reserved numbers, for wills, start at `FIRST_WILL_NUMBER` and may be published at any later time. A restart repeats
+ * no id, because each run has a new incarnation (but see PROTOCOL 14.3 for imported data directories).
  */
 import type { Incarnation } from '../../core/ids.ts'
 import { FIRST_WILL_NUMBER, type MessageId } from '../../core/publication.ts'

@@ -174,7 +174,9 @@ export class OutgoingForwards {
     this.#onAccepted(entry)
   }
 
-  /** Inserts the entries ahead of all that were not sent on this link. The peer ignores a sequence that it has seen, so all get new ones. */
+  /**
+   * Inserts the entries ahead of all that were not sent on this link. The peer ignores a sequence that it has seen, so all get new ones.
+   */
   #resend(resent: readonly OutgoingForward[]): void {
     const unsent = this.#entries.splice(this.#cursor)
     this.#unstored = Math.min(this.#unstored, this.#cursor)

@@ -140,8 +140,8 @@ export class PeerQueue implements Backlog {
   }
 
   /**
-   * Queues a publication, or drops it if the peer is offline and its outbox is at a limit. `attempt` counts earlier dispatches; `publisher` is the
-   * client whose message order must be kept.
+   * Queues a publication, or drops it if the peer is offline and its outbox is at a limit. `attempt` counts earlier dispatches; `publisher`
+   * is the client whose message order must be kept.
    */
   add(
     frame: Uint8Array,

@@ -1,6 +1,6 @@
 /**
- * Keeps a publisher's QoS 0 messages in order when it changes nodes (PROTOCOL 5.11). QoS 0 forwards are neither numbered nor acknowledged, so
- * those on a slow link could arrive after the messages that the publisher sends through its next node.
+ * Keeps a publisher's QoS 0 messages in order when it changes nodes (PROTOCOL 5.11). QoS 0 forwards are neither numbered nor acknowledged,
+ * so those on a slow link could arrive after the messages that the publisher sends through its next node.
  *
  * When such a publisher's connection ends, a PROBE follows the forwards on each link, and the client id is handed over once the peers have
  * responded. If one takes too long, the other nodes are told (STALLED). Each of them tells that peer (DISCARD), ahead of the publisher's

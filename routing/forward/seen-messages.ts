@@ -5,7 +5,8 @@
  * A node normally sends its own unreserved numbers in ascending order, so the last `seenNumbersMax` per incarnation are kept in a
  * sorted ring that is cheap to append to. Out-of-order, reserved and relayed numbers go into a set with the same bound.
  * Beyond the bounds, the oldest numbers and the least recently used incarnation (`seenIncarnationsMax`) are evicted.
- * QoS 2 ids are kept apart, because a publisher can retransmit them long after their incarnation has ended. The others can then go (`release`).
+ * QoS 2 ids are kept apart, because a publisher can retransmit them long after their incarnation has ended. The others can then go
+ * (`release`).
  * Invariant: there are no false positives.
  */
 import type { Incarnation } from '../../core/ids.ts'
@@ -62,7 +63,10 @@ export class SeenMessages {
       numbers.restoredUpTo = numbers.storedUpTo = numbers.highest
   }
 
-  /** True if this id, or a higher one that came directly from the same incarnation, was delivered before this process started or before `release`. */
+  /**
+   * True if this id, or a higher one that came directly from the same incarnation, was delivered before this process started or before
+   * `release`.
+   */
   precedesRestored({ incarnation, number }: MessageId): boolean {
     return number <= (this.#incarnations.get(incarnation)?.restoredUpTo ?? 0)
   }

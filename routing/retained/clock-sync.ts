@@ -80,7 +80,9 @@ export class ClockSync {
     return this.#isSynchronized ? undefined : (this.#synchronized ??= Promise.withResolvers()).promise
   }
 
-  /** True if the system clock was last found to be behind, or other machines have yet to confirm it. Its own workers agree with it anyway. */
+  /**
+   * True if the system clock was last found to be behind, or other machines have yet to confirm it. Its own workers agree with it anyway.
+   */
   get mayBeBehind(): boolean {
     const { clock, transport } = this.#ports
     if (clock.confirmed !== undefined) return false

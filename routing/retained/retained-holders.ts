@@ -125,7 +125,9 @@ export function withOwnIndex(members: readonly Holder[]): readonly Holder[] {
   return members.filter(({ retainedRole }) => retainedRole === undefined)
 }
 
-/** Returns the members that are not draining, or all if all are. If fewer than `count` machines remain, draining members provide the rest. */
+/**
+ * Returns the members that are not draining, or all if all are. If fewer than `count` machines remain, draining members provide the rest.
+ */
 export function eligibleHolders(members: readonly Holder[], count = HOLDERS_MIN): readonly Holder[] {
   const eligible = members.filter(({ state }) => state !== 'draining')
   if (eligible.length === 0) return members
@@ -165,7 +167,9 @@ export function backupCandidates(nodeId: NodeId, members: readonly Member[]): re
     .map(member => member.nodeId)
 }
 
-/** Orders the members so that the machines of each zone are evenly spaced. Otherwise a whole zone would prefer the first of the next one. */
+/**
+ * Orders the members so that the machines of each zone are evenly spaced. Otherwise a whole zone would prefer the first of the next one.
+ */
 function ringOf(members: readonly Member[]): readonly Member[] {
   const positions = new Map<NodeId, number>()
   for (const inZone of Map.groupBy(members, ({ zone }) => zone).values()) {

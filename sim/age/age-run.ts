@@ -66,7 +66,9 @@ export function runAge(
   )
 }
 
-/** Returns the weeks after which a census is taken. A test's short run has only the four that a verdict needs, because each takes seconds. */
+/**
+ * Returns the weeks after which a census is taken. A test's short run has only the four that a verdict needs, because each takes seconds.
+ */
 function censusWeeks(weeks: number): readonly number[] {
   const [count, interval] = weeks < 24 ? [4, Math.floor(weeks / 6)] : [12, Math.floor(weeks / 12)]
   return Array.from({ length: count }, (_, i) => weeks - (count - 1 - i) * interval)

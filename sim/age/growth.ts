@@ -3,7 +3,8 @@
 /**
  * Returns the rise from the highest value of the middle third to the lowest value of the last sixth, or 0 if the series does not grow.
  * The rise must exceed `resolution` and every fall in the last two thirds, so that neither noise nor a sawtooth counts. The series must
- * also have risen in both halves of the last third, so that neither a single step nor a filled cache counts. The first third may be missing.
+ * also have risen in both halves of the last third, so that neither a single step nor a filled cache counts. The first third may be
+ * missing.
  */
 export function growthOf(values: readonly number[], resolution: number): number {
   if (values.length < 4) return 0

@@ -39,7 +39,10 @@ interface Visit {
   readonly detail: string
 }
 
-/** Measures what is reachable from the properties of `roots`. The `count` of a class is its references, and its `bytes` count each object once. */
+/**
+ * Measures what is reachable from the properties of `roots`. The `count` of a class is its references, and its `bytes` count each object
+ * once.
+ */
 export async function heapClasses(roots: Readonly<Record<string, unknown>>): Promise<Classes> {
   Roots.current = new Roots(roots)
   const snapshot = await HeapSnapshot.take().finally(() => (Roots.current = undefined))

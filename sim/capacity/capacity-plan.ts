@@ -1,8 +1,8 @@
 /**
  * The input of a capacity calculation: the cluster, its workload and the resource limits.
  *
- * The defaults describe ten million clients that are hashed over 20 nodes. They assume TLS, four wildcard filters per device, one 1 KB QoS 1
- * message per client per minute, one retained message per client, and ten queued messages in 10 % of sessions.
+ * The defaults describe ten million clients that are hashed over 20 nodes. They assume TLS, four wildcard filters per device, one 1 KB QoS
+ * 1 message per client per minute, one retained message per client, and ten queued messages in 10 % of sessions.
  */
 import { limits } from '../../core/limits.ts'
 import { SHARING_MACHINES_MIN } from '../../routing/retained/sharing/sharing-policy.ts'

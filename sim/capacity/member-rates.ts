@@ -53,7 +53,9 @@ export interface MemberRates {
   readonly retainedWillShare: number
   /** The share that are wills or the statuses of returning clients. Both have a few bytes, whatever the size of other retained messages. */
   readonly retainedStatusShare: number
-  /** Set if a dedicated index worker makes the members unequal: the rates with an even share of clients, which its peers have on average. */
+  /**
+   * Set if a dedicated index worker makes the members unequal: the rates with an even share of clients, which its peers have on average.
+   */
   readonly even?: MemberRates
 }
 

@@ -37,7 +37,10 @@ export function withDedicatedWorker(even: MemberRates): MemberRates {
   }
 }
 
-/** Returns the rates of a first worker with an even share of clients. `statuses` is the cluster's retained publishes beyond the workload's regular ones. */
+/**
+ * Returns the rates of a first worker with an even share of clients. `statuses` is the cluster's retained publishes beyond the workload's
+ * regular ones.
+ */
 export function memberRates(
   plan: CapacityPlan,
   traffic: NodeTraffic,

@@ -131,7 +131,10 @@ function flushRounds(rates: MemberRates): number {
   return throttledBatches(moves, flushIntervalMs(peers, (moves * flushIntervalMs(peers, Infinity)) / 1000))
 }
 
-/** A relay writes at most once per interval to each other relay and each sibling. A sibling responds as often, and sends its requests at once. */
+/**
+ * A relay writes at most once per interval to each other relay and each sibling. A sibling responds as often, and sends its requests at
+ * once.
+ */
 function relayLoad(rates: MemberRates): LinkLoad {
   const { role, siblings, remotePeers } = rates
   const ticks = 1000 / RELAY_INTERVAL_MS.siblings

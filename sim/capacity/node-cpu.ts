@@ -13,7 +13,10 @@ import { CALIBRATED_TOPICS, retainedTraffic } from './retained-load.ts'
 export const CPU_MARGIN = 0.3
 /** A process that has been idle for this long is assumed to wake up with cold caches. */
 const COLD_AFTER_SECONDS = 0.001
-/** A long turn is charged as this many ordinary ones. It is fitted to `bench worker-reader`, where such turns save less than their commits cost. */
+/**
+ * A long turn is charged as this many ordinary ones. It is fitted to `bench worker-reader`, where such turns save less than their commits
+ * cost.
+ */
 const FLEET_TURN_WEIGHT = 13
 /** Times that a member is woken for a connection, from its handshake to its close. */
 const EVENTS_PER_CONNECT = 6

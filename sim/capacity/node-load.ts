@@ -129,7 +129,8 @@ export function nodeMemory(plan: CapacityPlan, structures: Structures, constants
   }
   // A promoted replica is a second broker whose sessions are all offline. Each worker may host one.
   const promoted = clients * persistentShare * offlineSessionBytes + sumOf(broker) - broker.queued
-  // The constants are sizes after a collection. This reserve lets the heap grow by half in a storm; it grows further only into spare memory.
+  // The constants are sizes after a collection. This reserve lets the heap grow by half in a storm; it grows further only into spare
+  // memory.
   const garbage = (sessions.clients + sessions.wills + sessions.subscriptions) / 2
   const survivors = nodes / workers - 1
   return {

@@ -148,7 +148,10 @@ export function buildFilter(task: FilterTask, meter: Meter, onProgress: OnProgre
   }
 }
 
-/** Returns the false positive rate of a classic Bloom filter with the same load. The rate does not depend on the size, so a small one serves. */
+/**
+ * Returns the false positive rate of a classic Bloom filter with the same load. The rate does not depend on the size, so a small one
+ * serves.
+ */
 function referenceRate(entriesPerPosition: number): number {
   const reference = new bloomFilters.BloomFilter(2 ** BLOOM_BITS_MIN, HASH_POSITIONS)
   for (let i = 0; i < entriesPerPosition * reference.size; i++) reference.add(`device/${i}`)

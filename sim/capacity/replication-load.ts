@@ -6,8 +6,8 @@ import { turnMsOf, type MemberRates } from './member-rates.ts'
 import { wireBytes } from './wire-sizes.ts'
 
 /**
- * One migration at both owners, without the session's subscriptions and messages (coordination/WIRE.md). The sizes are fitted to counts with 4 to 320
- * watermarks, because most of the frames and marks are JSON. The sizes per member are those of the deduplication watermarks.
+ * One migration at both owners, without the session's subscriptions and messages (coordination/WIRE.md). The sizes are fitted to counts
+ * with 4 to 320 watermarks, because most of the frames and marks are JSON. The sizes per member are those of the deduplication watermarks.
  */
 export const MIGRATION = {
   /** Beyond the two writes of any reconnect. */

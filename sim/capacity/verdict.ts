@@ -14,7 +14,10 @@ const ETCD_SPARE_CORES = 1
 export interface Verdict {
   /** `slow-storm`: everything fits, except that a reconnect storm takes longer than the plan's `stormMinutes`. */
   readonly outcome: 'fits' | 'slow-storm' | 'does-not-fit'
-  /** The names of the exceeded resources that decide the outcome, worst first, then the keys of the settings that cannot be raised far enough. */
+  /**
+   * The names of the exceeded resources that decide the outcome, worst first, then the keys of the settings that cannot be raised far
+   * enough.
+   */
   readonly exceeded: readonly string[]
   /** The resources that would be exceeded if reconnecting clients reached random machines. */
   readonly exceededWithoutAffinity: readonly string[]

@@ -1,6 +1,7 @@
 /**
- * Long backlogs on small disks: subscribers, a shared group, a queue's consumer and a connector's destination stay away while large messages
- * arrive for them. Some absences end below the backlog's share of the disk and some beyond it, and some returns are too short to catch up.
+ * Long backlogs on small disks: subscribers, a shared group, a queue's consumer and a connector's destination stay away while large
+ * messages arrive for them. Some absences end below the backlog's share of the disk and some beyond it, and some returns are too short to
+ * catch up.
  *
  * Each session is fed by one publisher on one topic. The checker relies on that order to tell what a session held when it missed a message.
  */

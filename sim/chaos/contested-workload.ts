@@ -1,6 +1,6 @@
 /**
- * Two clients write the same retained topics at the same time, with deletions and mixed QoS, while others subscribe at each QoS. The writers
- * move on to new topics, so a run leaves many final values, and most are decided during a fault. It is part of `--retained`.
+ * Two clients write the same retained topics at the same time, with deletions and mixed QoS, while others subscribe at each QoS. The
+ * writers move on to new topics, so a run leaves many final values, and most are decided during a fault. It is part of `--retained`.
  */
 import type { Random } from '../../core/ports/random.ts'
 import type { QoS } from '../../core/qos.ts'

@@ -260,8 +260,8 @@ export class FaultInjector {
   }
 
   /**
-   * False if losing the workers could legitimately lose data: one has no in-sync replica, some data is on one disk only, another node is down,
-   * or the coordination store is down or was just replaced.
+   * False if losing the workers could legitimately lose data: one has no in-sync replica, some data is on one disk only, another node is
+   * down, or the coordination store is down or was just replaced.
    */
   #mayLose(ids: readonly NodeId[]): boolean {
     const { nodes, availability, clock, storeReplacedMs } = this.#world

@@ -11,7 +11,10 @@ interface SettlingWorkload {
 
 /** Time allowed to settle after the last fault. It exceeds the ten minutes for which the failover of a drained node is delayed. */
 const SETTLE_TIMEOUT_MS = 900_000
-/** The cluster counts as quiescent after this long without deliveries to clients or in migrations, and with nothing reported by `unsettledOf`. */
+/**
+ * The cluster counts as quiescent after this long without deliveries to clients or in migrations, and with nothing reported by
+ * `unsettledOf`.
+ */
 const SILENCE_MS = 15_000
 
 /** Waits for the cluster to become quiescent. Returns a description of each thing that did not settle in time. */

@@ -170,7 +170,10 @@ export interface Outcome {
   readonly erasedWills?: ReadonlyMap<string, number>
   /** Every start of a process or promoted replica, in order; see `World.starts`. */
   readonly starts: readonly ProcessStart[]
-  /** Times at which a node lost its disk or unsynced commits, or was failed over. From then on, `sessionsOf` treats that node as a different one. */
+  /**
+   * Times at which a node lost its disk or unsynced commits, or was failed over. From then on, `sessionsOf` treats that node as a different
+   * one.
+   */
   readonly permanentEnds: readonly ProcessStart[]
   /** Largest single jump of a node's wall clock, in either direction. Overlapping jumps are not added up. */
   readonly clockAheadMs: number

@@ -1,6 +1,6 @@
 /**
- * Invariant 29, in runs with small disks: only a client's session at its share misses messages, only a queue, connector or outbox at its share
- * refuses them, and no disk fills up (PROTOCOL 1.17).
+ * Invariant 29, in runs with small disks: only a client's session at its share misses messages, only a queue, connector or outbox at its
+ * share refuses them, and no disk fills up (PROTOCOL 1.17).
  *
  * No figure comes from a broker. A session's size follows from what its client received later, and the share from the rows on the disks.
  */

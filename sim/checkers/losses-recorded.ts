@@ -116,7 +116,10 @@ function absentCopiesOf(
   return reachesTwoSessions || mayBeRepeated ? copies : copies - 1
 }
 
-/** A fault that comes while a QoS 1 message is under way can also duplicate it inside the cluster (15.4). Returns the copies lost in that case. */
+/**
+ * A fault that comes while a QoS 1 message is under way can also duplicate it inside the cluster (15.4). Returns the copies lost in that
+ * case.
+ */
 function duplicatesLostOf(
   { qos, sends, acknowledgedMs = Infinity }: PublishRecord,
   discards: readonly NotedDiscard[],

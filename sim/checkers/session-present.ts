@@ -3,7 +3,9 @@ import { type Checker, type Outcome, seconds, SKEW_MAX_MS, type Violation } from
 
 /** Tolerance for early session expiry: the broker may see a disconnect before the client does, and wall clocks may differ. */
 const EARLY_MS = 2000
-/** Tolerance for late session expiry: a broker resumes a session for up to 2 s after its expiry, and notices a disconnect after the client. */
+/**
+ * Tolerance for late session expiry: a broker resumes a session for up to 2 s after its expiry, and notices a disconnect after the client.
+ */
 const LATE_MS = 3000
 /** 1.5 times the clients' keep-alive, after which a broker notices a client that left without closing its socket. */
 const KEEP_ALIVE_TIMEOUT_MS = 45_000
@@ -37,7 +39,9 @@ export const sessionPresentIsTrue: Checker = outcome => {
   return violations
 }
 
-/** True if `other` may have changed the session after `before`, the previously accepted connection, and before `connection` was accepted. */
+/**
+ * True if `other` may have changed the session after `before`, the previously accepted connection, and before `connection` was accepted.
+ */
 function mayFollow(
   outcome: Outcome,
   other: ConnectionRecord,

@@ -12,7 +12,10 @@ interface Change {
 
 interface Origin {
   readonly changes: Change[]
-  /** For each member that has fetched this origin's interest, the index of the first change that it has not applied. Changes are applied in order. */
+  /**
+   * For each member that has fetched this origin's interest, the index of the first change that it has not applied. Changes are applied in
+   * order.
+   */
   readonly cursors: Map<NodeId, number>
 }
 

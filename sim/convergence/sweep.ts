@@ -38,7 +38,9 @@ export function runsThatFit(
   return Math.max(1, Math.floor(availableBytes / (THREAD_BYTES + PAIR_BYTES * members ** 2)))
 }
 
-/** Returns the results in the order of `points`, with undefined for aborted and failed runs. Without `onFailure`, rejects if a run throws. */
+/**
+ * Returns the results in the order of `points`, with undefined for aborted and failed runs. Without `onFailure`, rejects if a run throws.
+ */
 export async function sweep(
   points: readonly PointSettings[],
   { costs, threads, availableBytes = Infinity, onProgress, onFailure, signal }: SweepOptions,

@@ -67,7 +67,9 @@ export async function isolated<T>(
   }
 }
 
-/** Runs `simulation` with global timers, time and randomness taken from the ports, for a library that has none. Call it within `isolated`. */
+/**
+ * Runs `simulation` with global timers, time and randomness taken from the ports, for a library that has none. Call it within `isolated`.
+ */
 export async function withVirtualGlobals<T>(
   clock: Clock,
   random: Random,

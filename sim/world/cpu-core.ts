@@ -8,7 +8,9 @@ interface Job {
   readonly task: () => void
 }
 
-/** The event loop turns of a process whose other work never lets it wait for input. They begin at `offsetMs` plus a multiple of `lengthMs`. */
+/**
+ * The event loop turns of a process whose other work never lets it wait for input. They begin at `offsetMs` plus a multiple of `lengthMs`.
+ */
 export interface Turns {
   readonly lengthMs: number
   readonly offsetMs: number

@@ -143,7 +143,10 @@ export class CrashDisk {
     this.#store = undefined
   }
 
-  /** A power cut with `storage.sync: batch`: the open store loses all uncommitted batches and a random suffix of those committed in the last `SYNC_MS`. */
+  /**
+   * A power cut with `storage.sync: batch`: the open store loses all uncommitted batches and a random suffix of those committed in the last
+   * `SYNC_MS`.
+   */
   cutPower(): void {
     const undos = this.#store?.unsyncedUndos() ?? []
     const kept = Math.floor(this.#random.fraction() * undos.length)

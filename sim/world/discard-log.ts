@@ -1,4 +1,6 @@
-/** Notes the messages that the brokers report as discarded. Unlike their loss records, it names each message, and a crash undoes nothing. */
+/**
+ * Notes the messages that the brokers report as discarded. Unlike their loss records, it names each message, and a crash undoes nothing.
+ */
 import type { Discard, DiscardObserver } from '../../core/losses/discards.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import { unpadded } from '../clients/history.ts'

@@ -1,4 +1,6 @@
-/** Records the messages that a migration tail delivers after a timeout, a crash or a return, which may change their order (PROTOCOL 5.7). */
+/**
+ * Records the messages that a migration tail delivers after a timeout, a crash or a return, which may change their order (PROTOCOL 5.7).
+ */
 import type { Clock } from '../../core/ports/clock.ts'
 import type { LogFields } from '../../core/ports/logger.ts'
 import type { ArrivingTails } from '../../core/ports/session-ownership.ts'

@@ -279,7 +279,10 @@ export class SimNode {
     )
   }
 
-  /** Ends the process and reboots the machine. With `storage.sync: batch`, the node's disk and its hosted replicas may lose committed writes. */
+  /**
+   * Ends the process and reboots the machine. With `storage.sync: batch`, the node's disk and its hosted replicas may lose committed
+   * writes.
+   */
   cutPower(): void {
     if (this.#world.storageSync === 'always') {
       this.crash('power cut')

@@ -3,8 +3,8 @@ import type { Clock } from '../../core/ports/clock.ts'
 /** The block device under a node's store and its hosted replicas. While it hangs, operations neither complete nor fail. */
 export class Volume {
   /**
-   * If true, the stores on this volume write like `LevelStore`: a write is atomic, and its trailers are computed when it begins. Replication
-   * then holds changes back during a slow write. Otherwise each batch gets its trailers at once, and a crash may split a write.
+   * If true, the stores on this volume write like `LevelStore`: a write is atomic, and its trailers are computed when it begins.
+   * Replication then holds changes back during a slow write. Otherwise each batch gets its trailers at once, and a crash may split a write.
    */
   readonly hasAtomicWrites: boolean
   #hung: 'writes' | 'reads and writes' | undefined

@@ -11,7 +11,9 @@ export type Role = 'viewer' | 'operator'
 
 /** The authenticated sender of a request. */
 export interface Caller {
-  /** The token's name: `admin.token` for the unnamed or generated token, `loopback` if no token is required. For a JWT, the person's name. */
+  /**
+   * The token's name: `admin.token` for the unnamed or generated token, `loopback` if no token is required. For a JWT, the person's name.
+   */
   readonly name: string
   readonly role: Role
   /** Set for a JWT: its claim `sub`. */
@@ -89,7 +91,10 @@ export class Callers {
     return this.hasConfiguredToken || this.generated !== undefined
   }
 
-  /** Returns the caller for an `Authorization` header, or undefined for an unknown token. Rejects with an `AdminError` for a replaced token or a refused JWT. */
+  /**
+   * Returns the caller for an `Authorization` header, or undefined for an unknown token. Rejects with an `AdminError` for a replaced token
+   * or a refused JWT.
+   */
   async authenticate(authorization: string | undefined, from: string): Promise<Caller | undefined> {
     const token = bearerToken(authorization)
     if (

@@ -1,5 +1,6 @@
 /**
- * How a command signs in with a node's generated token without sending it. Any account can listen on a loopback port while the node is down.
+ * How a command signs in with a node's generated token without sending it. Any account can listen on a loopback port while the node is
+ * down.
  *
  * The node's 401 response names the token file and a nonce, which is new at each start. The command reads the file, and sends an HMAC
  * of the nonce and of the address that it connects to. A server at another address cannot relay that proof, and a server that takes
@@ -26,7 +27,9 @@ export function newToken(): string {
   return `gva_${randomBytes(32).toString('hex')}`
 }
 
-/** Returns undefined for any other content, because the path may come from a server that is not a node. Rejects if the file is unreadable. */
+/**
+ * Returns undefined for any other content, because the path may come from a server that is not a node. Rejects if the file is unreadable.
+ */
 export async function readToken(file: string): Promise<string | undefined> {
   const stats = await stat(file)
   if (!stats.isFile() || stats.size === 0 || stats.size > FILE_BYTES_MAX) return undefined

@@ -48,7 +48,8 @@ export async function readLimitedFile(path: string, bytesMax: number): Promise<B
 
 /**
  * Calls `visit` with each trimmed line and its number, skipping empty lines and comments. Rejects with AUTH_FILE_INVALID if the file
- * is unreadable, is too large, has an overlong line, or is unlikely to fit into the free heap. `visit` can charge the heap budget with `spend`.
+ * is unreadable, is too large, has an overlong line, or is unlikely to fit into the free heap. `visit` can charge the heap budget with
+ * `spend`.
  */
 export async function forEachAuthLine(
   file: AuthFile,

@@ -1,8 +1,8 @@
 /**
  * Decides which requests are sent to a service that keeps failing.
  *
- * A single client can make a service time out or respond with 503, so failures count only against clients that resemble those that failed. The
- * breaker is open for everyone once the failures have come from many client ids, users and addresses, with no response in between.
+ * A single client can make a service time out or respond with 503, so failures count only against clients that resemble those that failed.
+ * The breaker is open for everyone once the failures have come from many client ids, users and addresses, with no response in between.
  */
 import { addressOf } from '../../core/address-of.ts'
 import type { Clock } from '../../core/ports/clock.ts'
@@ -10,8 +10,8 @@ import type { Clock } from '../../core/ports/clock.ts'
 const FAILURES_MAX = 5
 const PROBE_INTERVAL_MS = 5_000
 /**
- * Probes per interval while the failures have few user names and addresses. They may come from a fleet in an outage, or from one device that
- * changes its client id. This is more than one device uses up, and leaves connections free for failing the others without delay.
+ * Probes per interval while the failures have few user names and addresses. They may come from a fleet in an outage, or from one device
+ * that changes its client id. This is more than one device uses up, and leaves connections free for failing the others without delay.
  */
 const SAME_ORIGIN_PROBES_MAX = 32
 const REMEMBERED_VALUES_MAX = 256

@@ -225,7 +225,8 @@ export function flagOf(value: unknown): boolean | null {
 
 /**
  * Replaces each `${…}`. If a value is missing, empty or contains a wildcard, an allow rule yields undefined and a deny
- * rule gets `#` at that level. An allow rule also yields undefined for a user name or client id with `/`, and if the client id begins the topic with `$`.
+ * rule gets `#` at that level. An allow rule also yields undefined for a user name or client id with `/`, and if the client id begins the
+ * topic with `$`.
  */
 export function resolvePlaceholders(
   topic: string,

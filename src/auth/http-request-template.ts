@@ -27,7 +27,10 @@ export interface HttpRequest {
 /** Placeholder values by name; a missing value becomes the empty string. */
 type Values = Readonly<Record<string, string | undefined>>
 
-/** Fills the template's placeholders, and adds `extraFields` to the body. Returns the reason as a string if the values cannot be sent safely. */
+/**
+ * Fills the template's placeholders, and adds `extraFields` to the body. Returns the reason as a string if the values cannot be sent
+ * safely.
+ */
 export function fillRequest(
   template: RequestTemplate,
   values: Values,

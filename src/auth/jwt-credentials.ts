@@ -1,6 +1,7 @@
 /**
  * Authentication by a JSON Web Token (RFC 7519) in the password or user name. A client without a token goes to the next
- * source, but one with an invalid token is refused. An accepted client is disconnected when its token expires, or its key is no longer trusted.
+ * source, but one with an invalid token is refused. An accepted client is disconnected when its token expires, or its key is no longer
+ * trusted.
  */
 import { decodeProtectedHeader, errors, type JWTPayload } from 'jose'
 import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
@@ -23,7 +24,10 @@ import { busy, denied, UNKNOWN } from './verdicts.ts'
 
 interface JwtOptions {
   readonly from: 'password' | 'username'
-  /** Required claims, each as `<claim>=<value>`, where %u or `${username}` is the user name in CONNECT, and %c or `${clientid}` the client id. */
+  /**
+   * Required claims, each as `<claim>=<value>`, where %u or `${username}` is the user name in CONNECT, and %c or `${clientid}` the client
+   * id.
+   */
   readonly claims: readonly string[]
   /** The claim that holds the user name. Defaults to the claim required to be %u, or else `sub`. */
   readonly usernameClaim?: string | undefined

@@ -10,7 +10,10 @@ export interface AclSettings {
   readonly aclFormat: 'mosquitto' | 'emqx'
 }
 
-/** Reads `auth.aclFile`, if it is set. Imports `re2js` only for EMQX's format. Rejects with AUTH_FILE_INVALID, also for a denial that cannot work. */
+/**
+ * Reads `auth.aclFile`, if it is set. Imports `re2js` only for EMQX's format. Rejects with AUTH_FILE_INVALID, also for a denial that cannot
+ * work.
+ */
 export async function loadAcl(
   { aclFile, aclFormat }: AclSettings,
   logger: Logger,

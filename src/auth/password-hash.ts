@@ -1,6 +1,7 @@
 /**
  * Password hashes. A password file has those that `mosquitto_passwd` writes: `$7$` (PBKDF2-SHA512), `$6$` (SHA-512) and `$argon2id$`. Other
- * stores also have bcrypt, salted SHA-256, `$pbkdf2$` with other digests, and `$gv1$`, the SHA-256 of a generated secret. PBKDF2, Argon2 and bcrypt run in the thread pool.
+ * stores also have bcrypt, salted SHA-256, `$pbkdf2$` with other digests, and `$gv1$`, the SHA-256 of a generated secret. PBKDF2, Argon2
+ * and bcrypt run in the thread pool.
  */
 import * as crypto from 'node:crypto'
 import { promisify } from 'node:util'

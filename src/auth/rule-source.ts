@@ -17,7 +17,10 @@ export function publishAction(qos: QoS, isRetained: boolean): number {
 }
 
 export interface RuleSource {
-  /** Returns true to allow, false to deny, and undefined if no rule applies. Never throws. `action` is `RECEIVE`, or one bit of `PUBLISH` or `DELAY`. */
+  /**
+   * Returns true to allow, false to deny, and undefined if no rule applies. Never throws. `action` is `RECEIVE`, or one bit of `PUBLISH` or
+   * `DELAY`.
+   */
   judge(client: AccessClient, action: number, topic: string): boolean | undefined
   /** False if this source lets a subscription with this filter read no topic. A source that cannot tell returns true. */
   mayReadSome(client: AccessClient, filter: string): boolean

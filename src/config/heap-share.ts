@@ -8,7 +8,10 @@ const ETCD_SHARE_MAX = 1 / 4
 /** etcd maps its whole database, so it is given a configured quota, but at least this much. Few clusters approach the default quota. */
 const ETCD_BYTES = 2 * 2 ** 30
 
-/** Returns the share of its heap limit that a process of this node may fill. A voter leaves the rest to etcd, unless the operator set the limit. */
+/**
+ * Returns the share of its heap limit that a process of this node may fill. A voter leaves the rest to etcd, unless the operator set the
+ * limit.
+ */
 export function heapShare(
   { node: { id }, coordination: { etcd } }: NodeConfig,
   memoryBytes = thisMachine().memoryBytes,

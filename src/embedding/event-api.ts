@@ -52,7 +52,10 @@ export interface ListenerOptions {
 
 /** The events of one node. Listeners run asynchronously, in order, and are not awaited; their errors are logged. */
 export interface NodeEventSource {
-  /** Adds a listener; adding the same one again only replaces its options. Throws a `TypeError` for an unknown event name or invalid `topics`. */
+  /**
+   * Adds a listener; adding the same one again only replaces its options. Throws a `TypeError` for an unknown event name or invalid
+   * `topics`.
+   */
   on<Name extends NodeEventName>(
     name: Name,
     listener: NodeEventListener<Name>,

@@ -119,7 +119,9 @@ export class ClientAuthorities {
   }
 }
 
-/** OpenSSL has verified the signature, so it is verified again only to choose between several keys. A self-signed leaf is its own issuer. */
+/**
+ * OpenSSL has verified the signature, so it is verified again only to choose between several keys. A self-signed leaf is its own issuer.
+ */
 function issuerAmong(candidates: readonly Authority[], leaf: X509Certificate): Authority | undefined {
   const named = candidates.filter(
     ({ certificate }) => leaf.checkIssued(certificate) || leaf.raw.equals(certificate.raw),

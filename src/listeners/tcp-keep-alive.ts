@@ -1,4 +1,6 @@
-/** TCP keep-alive for the connections that nothing else watches. The peer's kernel answers the probes, so a silent client stays connected. */
+/**
+ * TCP keep-alive for the connections that nothing else watches. The peer's kernel answers the probes, so a silent client stays connected.
+ */
 import { readFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
 

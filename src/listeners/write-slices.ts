@@ -1,13 +1,15 @@
 /**
- * TLS encrypts a whole write at once, so a slow client would keep its own copy of a payload that all receivers share. Large writes therefore
- * reach the TLS engine in slices, each after the previous one has been sent.
+ * TLS encrypts a whole write at once, so a slow client would keep its own copy of a payload that all receivers share. Large writes
+ * therefore reach the TLS engine in slices, each after the previous one has been sent.
  */
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 
 /** One TLS record. */
 const SLICE_BYTES_MIN = 16 * 1024
-/** Node sends one slice per socket and event loop turn, so slices are large while few sockets are writing: they divide this size among them. */
+/**
+ * Node sends one slice per socket and event loop turn, so slices are large while few sockets are writing: they divide this size among them.
+ */
 const SLICES_BYTES = 2 * 1024 * 1024
 /** A slice is at least this share of a socket's output so far, so that many slow devices do not throttle a busy consumer. */
 const OUTPUT_SHARE = 1 / 256

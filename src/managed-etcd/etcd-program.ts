@@ -10,7 +10,9 @@ const VERSION_TIMEOUT_MS = 30_000
 const HOW_TO_INSTALL =
   'install etcd 3.4 or later on PATH (on Debian or Ubuntu: apt-get install etcd-server; elsewhere see https://etcd.io/docs/latest/install)'
 
-/** Returns the program's version. Throws ETCD_NOT_FOUND or ETCD_UNSUPPORTED. `alternative` is the caller's remedy besides installing etcd. */
+/**
+ * Returns the program's version. Throws ETCD_NOT_FOUND or ETCD_UNSUPPORTED. `alternative` is the caller's remedy besides installing etcd.
+ */
 export async function checkProgram(program: string, alternative: string): Promise<string> {
   const remedy = `${HOW_TO_INSTALL}, or ${alternative}`
   const options = { env: etcdEnvironment(), timeout: VERSION_TIMEOUT_MS }

@@ -31,7 +31,10 @@ export class EtcdSupervisor {
   #problems = new Map<string, number>()
   readonly #stopping = new AbortController()
 
-  /** Waits for a valid certificate, but not for etcd. Rejects if the node is not a voter, or its program, certificate or directory is unusable. */
+  /**
+   * Waits for a valid certificate, but not for etcd. Rejects if the node is not a voter, or its program, certificate or directory is
+   * unusable.
+   */
   static async start(config: NodeConfig, logger: Logger): Promise<EtcdSupervisor> {
     const ports = systemPorts(logger.child({ node: config.node.id }))
     const self = ownVoter(config)

@@ -50,7 +50,10 @@ export class MemberDirectory {
     return existsSync(`${this.dataPath}.recovered`)
   }
 
-  /** Creates the directory, or checks that it is this node's, and closes it to other accounts. Throws DATA_DIR_UNWRITABLE or DATA_DIR_FOREIGN. */
+  /**
+   * Creates the directory, or checks that it is this node's, and closes it to other accounts. Throws DATA_DIR_UNWRITABLE or
+   * DATA_DIR_FOREIGN.
+   */
   async open(): Promise<void> {
     await mkdir(this.#path, { recursive: true, mode: 0o700 })
       .then(() => access(this.#path, constants.W_OK))

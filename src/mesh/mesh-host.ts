@@ -48,7 +48,9 @@ const CONNECTIONS_MAX = 4096
  * depends on it. `PeerConnector` and the link's heartbeat detect a dead connection sooner.
  */
 const EXCHANGE_TIMEOUT_MS = 60_000
-/** Passed to `net.connect`. The kernel accepts connections for an overloaded member too, so after this timeout the next address is tried. */
+/**
+ * Passed to `net.connect`. The kernel accepts connections for an overloaded member too, so after this timeout the next address is tried.
+ */
 const DIAL_OPTIONS = { noDelay: true, timeout: 6000 }
 
 /**

@@ -14,7 +14,9 @@ export function newMqttStats() {
     /** Packets sent, except PUBLISH, DISCONNECT and a refusing CONNACK. Subscription summaries published to cluster links do count. */
     answersSent: 0,
     publishesReceived: 0,
-    /** PUBLISH packets to clients. A durable queue's message counts when it enters the dispatcher; retries and stream reads do not count. */
+    /**
+     * PUBLISH packets to clients. A durable queue's message counts when it enters the dispatcher; retries and stream reads do not count.
+     */
     publishesSent: 0,
     payloadBytesReceived: 0,
     payloadBytesSent: 0,
@@ -47,7 +49,9 @@ export function newMqttStats() {
     retainedFromFuture: 0,
     /** SUBACKs at barrier level `settled` that were sent before every linked node had applied the subscription. */
     subacksUnsettled: 0,
-    /** Filters refused by the built-in limit per SUBSCRIBE or, except for queue filters, by the session's subscription or wildcard limit. */
+    /**
+     * Filters refused by the built-in limit per SUBSCRIBE or, except for queue filters, by the session's subscription or wildcard limit.
+     */
     subscriptionsOverQuota: 0,
     /** Times that a client was throttled for exceeding its publish rate limit. */
     publishersSlowed: 0,

@@ -73,7 +73,9 @@ export class PublishIngress {
   /** Undefined while the cluster has no delay connector. */
   #delayed: DelayedIngress | undefined
   readonly #encoder = new PublishEncoder()
-  /** The topics that each waiting publisher's message will retain. They are computed once, because a rule's topic can depend on the time. */
+  /**
+   * The topics that each waiting publisher's message will retain. They are computed once, because a rule's topic can depend on the time.
+   */
   readonly #awaited = new WeakMap<PublishOrigin, { topic: string; topics: readonly string[] }>()
   readonly #pause = { checkedAtMs: Infinity, endedAtMs: -Infinity, time: 0 }
 
@@ -92,7 +94,10 @@ export class PublishIngress {
     this.#delayed = name === undefined ? undefined : new DelayedIngress(name, this.#services)
   }
 
-  /** Call every second. Just after a pause, returns the latest time at which it can have begun, plus a step per call to keep writes in order. */
+  /**
+   * Call every second. Just after a pause, returns the latest time at which it can have begun, plus a step per call to keep writes in
+   * order.
+   */
   checkForPause(): PublishOrigin['late'] {
     const { clock, retained } = this.#services
     const nowMs = clock.now() + clock.suspendedMs()

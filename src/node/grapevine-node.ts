@@ -43,8 +43,8 @@ export interface GrapevineNode extends Omit<NodeStatusSource, 'healthReport'>, M
   drain(options?: NodeDrainOptions): Promise<DrainStatus>
   /**
    * The alternative to `drain` before a restart: disconnects the clients gradually, leaves offline sessions on disk, and gives the node
-   * `sessions.restartGraceMs` to return before failover. Call `stop` next. Resolves with false, having disconnected no client, if the node has no
-   * in-sync replica, or is already draining.
+   * `sessions.restartGraceMs` to return before failover. Call `stop` next. Resolves with false, having disconnected no client, if the node
+   * has no in-sync replica, or is already draining.
    */
   prepareRestart(options?: NodeDrainOptions): Promise<boolean>
   /** Returns the progress of the current drain, however it was started. */

@@ -1,6 +1,7 @@
 /**
- * Reports when a node must stop storing new data because its memory or disk is nearly full. Running out of either would stop the node, which
- * might then be unable to restart on the same data. It combines the levels of `MemoryMonitor` and `DiskMonitor`, and logs their changes.
+ * Reports when a node must stop storing new data because its memory or disk is nearly full. Running out of either would stop the node,
+ * which might then be unable to restart on the same data. It combines the levels of `MemoryMonitor` and `DiskMonitor`, and logs their
+ * changes.
  */
 import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import type { Timer } from '../../core/ports/clock.ts'

@@ -3,7 +3,8 @@
  * creates partitions, so without this wait the first messages could be acknowledged and miss them. If the wait times out, the node
  * refuses only the messages that a missing queue would store.
  *
- * If one of them is new or edited, the other members must route to it too, so that a program can publish through any node once this one is ready.
+ * If one of them is new or edited, the other members must route to it too, so that a program can publish through any node once this one is
+ * ready.
  */
 import type { ClockAndLogger } from '../../core/ports/base-ports.ts'
 import type { Timer } from '../../core/ports/clock.ts'

@@ -2,8 +2,8 @@ import type { Store, StoreOperation } from '../../core/ports/storage/store.ts'
 import { corrupt } from './record-seal.ts'
 
 /**
- * Restores a committed row that a read did not find. Resolves with false if the row is lost, which it reports. `isNeeded` returns false once
- * the row has been deleted on purpose.
+ * Restores a committed row that a read did not find. Resolves with false if the row is lost, which it reports. `isNeeded` returns false
+ * once the row has been deleted on purpose.
  */
 export type RecoverRow = (key: string, isNeeded: () => boolean) => Promise<boolean>
 

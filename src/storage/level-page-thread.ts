@@ -39,7 +39,9 @@ const PAGES_AHEAD_MAX = 4
 const PAGES_PER_STEP = 4
 /** A scan has ended if no page is requested for this long. */
 const IDLE_MS = 500
-/** Applies once the thread runs. On an overloaded node a resync pauses between pages, and a restart of the thread costs more than it saves. */
+/**
+ * Applies once the thread runs. On an overloaded node a resync pauses between pages, and a restart of the thread costs more than it saves.
+ */
 const THREAD_IDLE_MS = 3000
 /** A page's values are views of buffers of about this size, because a reader that keeps one value retains its whole buffer. */
 const CHUNK_BYTES = 4096

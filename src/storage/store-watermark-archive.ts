@@ -24,7 +24,9 @@ const bodyLayout = struct({
   gaps: list(struct({ from: text, incarnation: double, above: double, upTo: double }), uint32),
 })
 
-/** Larger groups need less memory, but a message that is slightly older than the latest migration costs a read for each of their sessions. */
+/**
+ * Larger groups need less memory, but a message that is slightly older than the latest migration costs a read for each of their sessions.
+ */
 const GROUP_SESSIONS_MAX = 1024
 /** More than any one session has, since the sessions of a group differ in their oldest incarnations. */
 const CEILINGS_MAX = 2 * limits.watermarksMax
@@ -56,7 +58,9 @@ export class StoreWatermarkArchive implements WatermarkArchive {
     this.#join(clientId, this.#group(groupId))
   }
 
-  /** Loads the ceilings, and verifies the other rows because `read` cannot wait for a repair. Call after `restore`. Throws STORE_CORRUPT. */
+  /**
+   * Loads the ceilings, and verifies the other rows because `read` cannot wait for a repair. Call after `restore`. Throws STORE_CORRUPT.
+   */
   async load(): Promise<void> {
     for await (const page of pagesOf(this.#writer.reader, WATERMARKS_PREFIX))
       for (const [key, row] of page) unseal(key, row, 'watermark list', 0)

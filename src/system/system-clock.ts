@@ -8,7 +8,9 @@ const TIMEOUT_MS_MAX = 2 ** 31 - 1
 /** Two clock readings taken within this interval count as simultaneous. */
 const READ_MS_MAX = 10
 
-/** Periodic tasks with an interval from `TICK_MS` to `SHARED_MS_MAX` share one timer: waking up costs an idle node more than the tasks do. */
+/**
+ * Periodic tasks with an interval from `TICK_MS` to `SHARED_MS_MAX` share one timer: waking up costs an idle node more than the tasks do.
+ */
 const TICK_MS = 50
 const SHARED_MS_MAX = 10_000
 /** Tasks whose interval is a multiple of this run only at multiples of it, so that an idle node wakes no more often. */

@@ -37,7 +37,9 @@ export class BacklogTransfer {
     return peers[offers.indexOf('deliver')] ?? (mayOnlyStore ? peers[offers.indexOf('store')] : undefined)
   }
 
-  /** Resolves with true once the member has committed the batch. After false it may still have it, so that the receiver gets its id twice. */
+  /**
+   * Resolves with true once the member has committed the batch. After false it may still have it, so that the receiver gets its id twice.
+   */
   async give(taker: NodeId, webhook: string, batch: Batch): Promise<boolean> {
     return (await this.#ask(taker, webhook, batch)) !== 'none'
   }

@@ -76,8 +76,8 @@ export interface PromotedReplicas {
   /** The nodes whose promoted replicas run here; absent if the implementation does not list them. */
   readonly nodes?: readonly NodeId[]
   /**
-   * True if the replicated node accepts a TCP connection on one of `replica.addresses`, as a paused or overloaded process does. False if they
-   * are unknown. Never rejects.
+   * True if the replicated node accepts a TCP connection on one of `replica.addresses`, as a paused or overloaded process does. False if
+   * they are unknown. Never rejects.
    */
   isOwnerRunning(replica: HostedReplica): Promise<boolean>
   /**

@@ -15,8 +15,8 @@ export interface EpochMark {
   /** The highest store revision seen in this epoch. It is saved periodically, so it may be stale. */
   readonly revision: number
   /**
-   * The node's latest write of its `last-claim/` key in this epoch, if any. Other nodes can take a restored store past `revision`, but do not
-   * write that key.
+   * The node's latest write of its `last-claim/` key in this epoch, if any. Other nodes can take a restored store past `revision`, but do
+   * not write that key.
    */
   readonly lastClaim?: { readonly nodeId: NodeId; readonly revision: number }
   /** The epoch in which all sessions on this node's disk were last claimed or verified. Defaults to `epoch`. */

@@ -1,8 +1,12 @@
 import type { Discard } from '../../losses/discards.ts'
 
-/** The messages that one process has discarded for one receiver and reason. It is stored and sent as JSON, so these keys must never change. */
+/**
+ * The messages that one process has discarded for one receiver and reason. It is stored and sent as JSON, so these keys must never change.
+ */
 export interface LossRecord extends Pick<Discard, 'kind' | 'name' | 'reason' | 'wasSent'> {
-  /** Unique in the cluster. Only the process that created a record adds to it, so of two copies the one with the higher count is current. */
+  /**
+   * Unique in the cluster. Only the process that created a record adds to it, so of two copies the one with the higher count is current.
+   */
   readonly id: string
   readonly count: number
   /** Wall clock ms. */

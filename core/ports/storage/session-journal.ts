@@ -57,8 +57,8 @@ export interface TailMark {
    */
   readonly unflushedNodes?: readonly NodeId[]
   /**
-   * Set if one of `unflushedNodes` returns after `isPassed` was set: the first queue position reserved for that node's older messages. New messages
-   * wait behind those. Each later tail that also lists the node gets a range too, whether or not `isPassed` is set.
+   * Set if one of `unflushedNodes` returns after `isPassed` was set: the first queue position reserved for that node's older messages. New
+   * messages wait behind those. Each later tail that also lists the node gets a range too, whether or not `isPassed` is set.
    */
   readonly heldAt?: number
   /**
@@ -228,7 +228,10 @@ export interface ReceivedRecord {
   readonly isFromElsewhere?: true
 }
 
-/** Messages that a session has left behind, in order, to be redistributed or discarded (PROTOCOL 12.3). A set ends once its last message is removed. */
+/**
+ * Messages that a session has left behind, in order, to be redistributed or discarded (PROTOCOL 12.3). A set ends once its last message is
+ * removed.
+ */
 export interface OrphanSet {
   /** True if the set is in the journal. A message can then be read only after its commit. */
   readonly isStored: boolean
@@ -325,9 +328,13 @@ export interface SessionJournal {
   putSession(record: SessionRecord): number
   /** Like `putSession` when only `disconnectedAtMs` has changed. The write may wait for the next one, and `appended` need not cover it. */
   putDisconnectTime(record: SessionRecord): void
-  /** Removes the session. The rows of a long queue are deleted in the background, and no read finds them. Unknown client ids are ignored. */
+  /**
+   * Removes the session. The rows of a long queue are deleted in the background, and no read finds them. Unknown client ids are ignored.
+   */
   deleteSession(clientId: ClientId): number
-  /** Deletes what the last process left: payloads that no message refers to, and the queues of deleted sessions. Call once, after `load`. */
+  /**
+   * Deletes what the last process left: payloads that no message refers to, and the queues of deleted sessions. Call once, after `load`.
+   */
   deleteLeftovers(): void
   /**
    * Saves memory: the journal drops its own list of the session's subscription rows and reads it from `source` when needed. `source` must
@@ -341,8 +348,8 @@ export interface SessionJournal {
    */
   convertSubscriptions(): Iterator<void, void>
   /**
-   * Like `deleteSession` for an existing session, but keeps its queue as orphaned messages, without rewriting or reading it. They can coexist
-   * with a later session of the same client id. The messages at the `excluded` positions are deleted; at least one must remain.
+   * Like `deleteSession` for an existing session, but keeps its queue as orphaned messages, without rewriting or reading it. They can
+   * coexist with a later session of the same client id. The messages at the `excluded` positions are deleted; at least one must remain.
    */
   endWithOrphans(record: SessionRecord, excluded: readonly number[]): OrphanSet
   /** Creates a set beside the client's session. Add its first messages in the same `atomically` call. */
@@ -356,7 +363,9 @@ export interface SessionJournal {
    */
   enqueue(clientId: ClientId, message: QueuedRecord, maySplit?: boolean): number
   dequeue(clientId: ClientId, position: number): number
-  /** Like `dequeue`, but may be committed up to 50 ms later, whatever `committed` says, so a crash is more likely to bring the message back. */
+  /**
+   * Like `dequeue`, but may be committed up to 50 ms later, whatever `committed` says, so a crash is more likely to bring the message back.
+   */
   dequeueLazily(clientId: ClientId, position: number): void
   /**
    * Returns up to `max` committed queue entries from `position` on, in order. May return fewer, but at least one if any

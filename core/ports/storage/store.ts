@@ -80,7 +80,9 @@ export interface Store {
    * the same `scope` take effect in order, and a row that has reached the disk is not deleted before any earlier change.
    */
   deleteLazily?(key: string, scope: string): void
-  /** Like `deleteLazily`, for a new value of a row that may have its old one after a crash. It is written with the next batch at the latest. */
+  /**
+   * Like `deleteLazily`, for a new value of a row that may have its old one after a crash. It is written with the next batch at the latest.
+   */
   updateLazily?(key: string, value: Uint8Array): void
   /** Sequence of the last batch appended, 0 before the first. */
   readonly appended: number
@@ -113,6 +115,9 @@ export interface Store {
   readonly openings?: StoreOpenings
   /** Adds the operations that `trailer` returns to the end of every group commit, even one whose operations cancel each other out. */
   addWriteTrailer?(trailer: WriteTrailer): void
-  /** Writes pending batches locally without waiting for replicas, then releases files and locks. Idempotent, and resolves even if a write has failed. */
+  /**
+   * Writes pending batches locally without waiting for replicas, then releases files and locks. Idempotent, and resolves even if a write
+   * has failed.
+   */
   close(): Promise<void>
 }

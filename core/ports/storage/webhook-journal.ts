@@ -29,7 +29,10 @@ export interface WebhookState {
   unconfiguredSinceMs?: number | undefined
 }
 
-/** The replicated backlogs of the webhooks, by name. Writes return their journal sequence. Reads see committed rows, and may throw STORE_CORRUPT. */
+/**
+ * The replicated backlogs of the webhooks, by name. Writes return their journal sequence. Reads see committed rows, and may throw
+ * STORE_CORRUPT.
+ */
 export interface WebhookJournal {
   /** Returns the webhooks that have a state or a row. */
   names(): Promise<readonly string[]>

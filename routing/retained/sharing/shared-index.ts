@@ -277,7 +277,9 @@ export class SharedIndex implements RetainedSharing {
     }
   }
 
-  /** Like `BatchSender.distribute`. The first worker of an interested reader gets the message at once too, because SUBSCRIBE reads it there. */
+  /**
+   * Like `BatchSender.distribute`. The first worker of an interested reader gets the message at once too, because SUBSCRIBE reads it there.
+   */
   distribute(entry: RetainedEntry, interested: readonly NodeId[]): readonly NodeId[] {
     const { batches } = this.#context
     const { isShared, firstWorkerOf, readers } = this.#roles

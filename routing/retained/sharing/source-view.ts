@@ -1,8 +1,8 @@
 /**
  * What a reader knows of its source's index: the usage of the limits, and the versions of the topics that it has looked up.
  *
- * Invariant: `usage` is the source's last report, plus the messages that this worker has published since it requested that report. A message
- * on a topic that was not looked up counts as a new topic. At most one request is outstanding.
+ * Invariant: `usage` is the source's last report, plus the messages that this worker has published since it requested that report. A
+ * message on a topic that was not looked up counts as a new topic. At most one request is outstanding.
  */
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import type { SharedIndexView } from '../../../core/ports/retained-sharing.ts'

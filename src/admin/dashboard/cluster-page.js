@@ -148,7 +148,10 @@ function summary(cluster, warnings, { history, nodes }, { mode, switch: current 
   ].map(([name, value]) => element('div', {}, element('dt', {}, name), element('dd', {}, value)))
 }
 
-/** Counts each node once, whether it is running, down or failing over. @param {NodeStatusView['cluster']} cluster @param {HealthWarning[]} warnings */
+/**
+ * Counts each node once, whether it is running, down or failing over. @param {NodeStatusView['cluster']} cluster @param {HealthWarning[]}
+ * warnings
+ */
 function readyNodes({ members, offline = [], failedOver = [] }, warnings) {
   const unready = new Set(
     warnings.flatMap(({ kind, nodes }) => (NODE_STATES[kind]?.isReady === false ? nodes : [])),

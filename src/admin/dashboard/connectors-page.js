@@ -33,7 +33,9 @@ const ERROR_HEADINGS = ['last failure', 'error']
 export function connectorsPage(main) {
   const list = element('div', { class: 'definitions' })
   const details = element('div', {})
-  /** The result of the latest connection test, and the definition that it applies to. @type {{ version: string, text: string } | undefined} */
+  /**
+   * The result of the latest connection test, and the definition that it applies to. @type {{ version: string, text: string } | undefined}
+   */
   let tested
   const add = operatorControls(button('Add a connector', () => editConnector()))
   main.append(element('h2', {}, 'Connectors'), element('p', {}, add), list, details)

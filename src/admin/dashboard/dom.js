@@ -116,7 +116,10 @@ export function missingData({ unresponsive = [], outdated = [] }, consequence) {
   )
 }
 
-/** Is shown in place of an item that the address names but that does not exist. @param {string} noun @param {string} name Empty if nothing is selected. */
+/**
+ * Is shown in place of an item that the address names but that does not exist. @param {string} noun @param {string} name Empty if nothing
+ * is selected.
+ */
 export function missingItem(noun, name) {
   return name === '' ? '' : element('p', {}, `There is no ${noun} `, untrusted(name), '.')
 }

@@ -41,8 +41,8 @@ export class LiveView {
 }
 
 /**
- * A view whose query makes the nodes scan all sessions or retained messages. It is repeated less often than the rest of the page, which does
- * not wait for it, so it shows its own time.
+ * A view whose query makes the nodes scan all sessions or retained messages. It is repeated less often than the rest of the page, which
+ * does not wait for it, so it shows its own time.
  */
 export class ScanView {
   #view

@@ -62,7 +62,10 @@ export function nodeSettings() {
   }
 }
 
-/** Renders a line for each node, with its result or error. @param {readonly string[]} nodes @param {(node: string) => Promise<Child[]>} request */
+/**
+ * Renders a line for each node, with its result or error. @param {readonly string[]} nodes @param {(node: string) => Promise<Child[]>}
+ * request
+ */
 async function forEach(nodes, request) {
   const rows = nodes.map(async node => {
     const parts = await request(node).catch((/** @type {unknown} */ error) => [

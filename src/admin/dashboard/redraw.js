@@ -6,8 +6,8 @@ import { element } from './dom.js'
 const KEPT_ATTRIBUTES = ['open', 'aria-busy']
 
 /**
- * Makes `place` show `children`, and keeps its existing elements where it can, so that polling does not disturb the focus, a click, selected
- * text or a scroll position.
+ * Makes `place` show `children`, and keeps its existing elements where it can, so that polling does not disturb the focus, a click,
+ * selected text or a scroll position.
  *
  * - `children` must be new elements. Their `onclick` handlers must not refer to them, because the old elements may stay instead.
  * - An element with `data-key` is reused only for the same key, and a link or button only for the same text.

@@ -6,7 +6,10 @@ import { operatorControls } from './caller.js'
 
 /** @typedef {RetainedPageView['messages'][number]} Listed */
 
-/** A payload can be large, so polling fetches it only when the message has changed. @type {{ key: string, message: WholeRetainedView } | undefined} */
+/**
+ * A payload can be large, so polling fetches it only when the message has changed. @type {{ key: string, message: WholeRetainedView } |
+ * undefined}
+ */
 let cache
 
 /** Returns the retained message of a topic without its payload; undefined if there is none. @param {string} topic */

@@ -41,7 +41,10 @@ function paragraph(block) {
   return element('p', { class: block.startsWith(' ') && 'nested' }, inline(block.replace(/^ *- /, '')))
 }
 
-/** Renders code, emphasis and links. The node serves no other document, so those are named. @param {string} text @returns {(Node | string)[]} */
+/**
+ * Renders code, emphasis and links. The node serves no other document, so those are named. @param {string} text @returns {(Node |
+ * string)[]}
+ */
 function inline(text) {
   return text.split(/(`[^`]+`|\*\*.+?\*\*|\b_\w+_\b|\[[^\]]+\]\([^)]+\))/s).flatMap((part, index) => {
     if (index % 2 === 0) return [part]

@@ -2,7 +2,10 @@
 import { button } from './actions.js'
 import { element, untrusted } from './dom.js'
 
-/** Shows a generated secret until the user dismisses it. The dialog is outside the page, so Back does not remove it. @param {string} name @param {string} secret */
+/**
+ * Shows a generated secret until the user dismisses it. The dialog is outside the page, so Back does not remove it. @param {string} name
+ * @param {string} secret
+ */
 export function showSecret(name, secret) {
   const text = element('input', { readonly: true, class: 'value', value: secret, autofocus: true })
   /** @type {HTMLDialogElement} */

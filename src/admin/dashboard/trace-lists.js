@@ -100,7 +100,10 @@ function origin(attributes) {
   ].flat()
 }
 
-/** `shownCount` is the number of the hop's recipients that have an outcome. @param {TraceSpanView['events'][number]} event @param {number} shownCount */
+/**
+ * `shownCount` is the number of the hop's recipients that have an outcome. @param {TraceSpanView['events'][number]} event @param {number}
+ * shownCount
+ */
 function eventNote({ name, attributes: { clients, names, group, detail } }, shownCount) {
   const note = (/** @type {(string | Node)[]} */ ...parts) => element('span', { class: 'receivers' }, parts)
   if (name === 'stopped') return note(`not published: ${detail}`)

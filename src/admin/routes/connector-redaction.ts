@@ -1,4 +1,6 @@
-/** Hides a definition's inline values from viewers, and from operators on request. They are restored when the definition is applied again. */
+/**
+ * Hides a definition's inline values from viewers, and from operators on request. They are restored when the definition is applied again.
+ */
 import { isDeepStrictEqual } from 'node:util'
 import {
   inlineValues,

@@ -1,4 +1,6 @@
-/** The ACLs of a node with `auth.directory`: roles and users' own rules join the other sources, and whatever none of them allows is denied. */
+/**
+ * The ACLs of a node with `auth.directory`: roles and users' own rules join the other sources, and whatever none of them allows is denied.
+ */
 import type {
   AccessClient,
   AccessRules,
@@ -23,7 +25,10 @@ const NO_RIGHTS: ClientRights = {
   maySubscribe: () => true,
 }
 
-/** For an offline session whose row has not arrived. Its will was authorized when it was stored, and its client cannot connect without the row. */
+/**
+ * For an offline session whose row has not arrived. Its will was authorized when it was stored, and its client cannot connect without the
+ * row.
+ */
 const UNVERIFIED: ClientRights = {
   isUnverified: true,
   mayWrite: () => true,

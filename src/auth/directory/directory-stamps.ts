@@ -1,4 +1,7 @@
-/** Identity stamps, as `DIRECTORY:SEQUENCE:USER:TENANT`. They let any member recognize a deleted user's session without having seen the deletion. */
+/**
+ * Identity stamps, as `DIRECTORY:SEQUENCE:USER:TENANT`. They let any member recognize a deleted user's session without having seen the
+ * deletion.
+ */
 import type { AccessClient, Grant, IdentityStamps, WasOfflineAt } from '../../../core/ports/access-policy.ts'
 import type { DirectoryReader } from '../../../core/ports/directory.ts'
 import type { TenantRegistry } from '../../../core/ports/tenants.ts'

@@ -9,7 +9,9 @@ interface Role {
   readonly rules: RuleMatcher
 }
 
-/** Has the rules of each role that a client has needed, with the role's id as their `who`. It only grows, so replace it when a role changes. */
+/**
+ * Has the rules of each role that a client has needed, with the role's id as their `who`. It only grows, so replace it when a role changes.
+ */
 export class RoleIndex {
   readonly rules = new RuleMatcher()
   readonly #ids = new Map<RuleMatcher, number>()

@@ -12,7 +12,9 @@ import { sharedAclOf } from './shared-acl.ts'
 const LITERAL_PLACEHOLDER =
   'a placeholder is taken as literal text; write ${username} or ${clientid}, and not in an eq or Literal rule'
 
-/** Logs when the node loads a role. A stored role is never refused, because that would lock its users out. `lines` counts the rules from 1. */
+/**
+ * Logs when the node loads a role. A stored role is never refused, because that would lock its users out. `lines` counts the rules from 1.
+ */
 export function warnOfRoles(directory: DirectoryReader, logger: Logger): void {
   directory.watch(events => {
     for (const { kind, name } of events)

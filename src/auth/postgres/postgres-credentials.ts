@@ -1,4 +1,6 @@
-/** Authenticates users against `auth.postgres`. It fails closed: without a current row, neither an expired row nor the next source decides. */
+/**
+ * Authenticates users against `auth.postgres`. It fails closed: without a current row, neither an expired row nor the next source decides.
+ */
 import { limits } from '../../../core/limits.ts'
 import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
 import type { CredentialSource, Credentials, Verdict } from '../../../core/ports/access-policy.ts'

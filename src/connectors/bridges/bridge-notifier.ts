@@ -1,4 +1,6 @@
-/** Publishes a bridge's state as a retained message: `1` while it is connected, and `0` otherwise. On the remote broker, `0` is its will. */
+/**
+ * Publishes a bridge's state as a retained message: `1` while it is connected, and `0` otherwise. On the remote broker, `0` is its will.
+ */
 import type { DriverContext } from '../../../core/ports/connectors.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { brokerMessage } from '../../mqtt/own-publications.ts'

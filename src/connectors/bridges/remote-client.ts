@@ -38,8 +38,8 @@ const CHECK_INTERVAL_MS = 500
 /** Publishing pauses while the socket has at least this many unsent bytes. */
 const UNSENT_BYTES_MAX = 1024 * 1024
 /**
- * A backlog waits until this share of the in-flight window is free. Refilling after every PUBACK would degrade into many small writes, which
- * cost both sides CPU time (silly window syndrome).
+ * A backlog waits until this share of the in-flight window is free. Refilling after every PUBACK would degrade into many small writes,
+ * which cost both sides CPU time (silly window syndrome).
  */
 const REFILL_SHARE = 1 / 16
 const REASON_LENGTH_MAX = 300

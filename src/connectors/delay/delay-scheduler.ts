@@ -232,7 +232,10 @@ export class DelayScheduler {
     })
   }
 
-  /** True while the backlog is incomplete. Nothing is published meanwhile, because a message that is still on disk or with the previous owner may be due first. */
+  /**
+   * True while the backlog is incomplete. Nothing is published meanwhile, because a message that is still on disk or with the previous
+   * owner may be due first.
+   */
   get #isLoading(): boolean {
     const { queue, tails } = this.dispatcher.session
     if (awaitedBacklogPosition(tails) !== undefined) return true

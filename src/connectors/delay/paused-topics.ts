@@ -1,6 +1,6 @@
 /**
- * Sets aside the due messages that a slow subscriber matches, while it applies backpressure. All of a topic's messages match the same filters,
- * so none overtakes another, provided that `onResumed` puts them back in order.
+ * Sets aside the due messages that a slow subscriber matches, while it applies backpressure. All of a topic's messages match the same
+ * filters, so none overtakes another, provided that `onResumed` puts them back in order.
  */
 import type { HeldPublisher, HoldFilters } from '../../../core/ports/routing.ts'
 import { levelsMatch } from '../../../core/topic.ts'

@@ -52,7 +52,9 @@ export class TenantUsage {
   }
 }
 
-/** False for an unknown tenant, which may be so new that this node has not seen it. `PublishIngress` refuses its messages when they are due. */
+/**
+ * False for an unknown tenant, which may be so new that this node has not seen it. `PublishIngress` refuses its messages when they are due.
+ */
 export function isDeleted({ name, createdAtMs }: Tenant, tenants: TenantRegistry | undefined): boolean {
   const current = tenants?.active.get(name)
   return current === undefined

@@ -1,8 +1,9 @@
 /**
  * Delivers the messages that were taken for poison only because part of the destination was down (PROTOCOL 19.3).
  *
- * A pass reads the connector's default dead-letter queue as a stream, and gives each dead letter with the reason `failed` one attempt. A dead
- * letter is removed once the destination has accepted it. It never returns to the backlog, where real poison would delay other messages.
+ * A pass reads the connector's default dead-letter queue as a stream, and gives each dead letter with the reason `failed` one attempt. A
+ * dead letter is removed once the destination has accepted it. It never returns to the backlog, where real poison would delay other
+ * messages.
  */
 import { Backoff } from '../../../core/backoff.ts'
 import type { BasePorts } from '../../../core/ports/base-ports.ts'

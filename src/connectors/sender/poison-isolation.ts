@@ -5,9 +5,9 @@
  * are sent. A failure is a *strike* if the destination has accepted another message since the suspect's previous failure; an outage
  * therefore gives no strikes. If a suspect is accepted, the destination was at fault, and all suspects are cleared.
  *
- * If only held messages are left, the next one is sent as a *probe*, ahead of its suspect. It is sent directly after the suspect has failed,
- * so it arrives out of order only if an outage ends between the two requests. After a timeout that gap would be long, so the suspect first
- * gets a *recheck*: one more attempt with a short timeout.
+ * If only held messages are left, the next one is sent as a *probe*, ahead of its suspect. It is sent directly after the suspect has
+ * failed, so it arrives out of order only if an outage ends between the two requests. After a timeout that gap would be long, so the
+ * suspect first gets a *recheck*: one more attempt with a short timeout.
  */
 import { Backoff } from '../../../core/backoff.ts'
 import type { Clock } from '../../../core/ports/clock.ts'

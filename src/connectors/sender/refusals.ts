@@ -1,6 +1,7 @@
 /**
  * Decides when a `refused` message is rejected: after `REFUSALS_MIN` refusals, if the destination has accepted another message since the
- * first. Its topic then counts as denied, and later refusals on that topic are final at once, so a large backlog on it drains at full speed.
+ * first. Its topic then counts as denied, and later refusals on that topic are final at once, so a large backlog on it drains at full
+ * speed.
  */
 import type { Entry } from './held-messages.ts'
 

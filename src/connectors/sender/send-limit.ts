@@ -14,7 +14,9 @@ export class SendLimit {
   /** The response time of the last accepted batch. */
   #responseMs = 0
   #limit = LIMIT_MAX
-  /** The next increase. It doubles each time, so the limit stays near its last reduction for a while, but recovers from an outage quickly. */
+  /**
+   * The next increase. It doubles each time, so the limit stays near its last reduction for a while, but recovers from an outage quickly.
+   */
   #step = 1
   #throttledSinceMs: number | undefined
   /** How long the last two periods of throttling lasted. The shorter one counts, because the other may have been an outage. */

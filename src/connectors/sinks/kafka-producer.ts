@@ -124,7 +124,9 @@ export class KafkaProducer {
     return result
   }
 
-  /** Starts the writes, with one request per leader. Resolves when all have ended, or when waiting longer would hold up other partitions. */
+  /**
+   * Starts the writes, with one request per leader. Resolves when all have ended, or when waiting longer would hold up other partitions.
+   */
   #start(writes: readonly Write[]): Promise<void> {
     const { leaders } = this.#cluster
     for (const write of writes) this.#writes.set(write.partition, write)

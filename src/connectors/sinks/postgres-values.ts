@@ -1,4 +1,7 @@
-/** Encodes mapped rows as JSON. PostgreSQL parses each value as text of its column's type; the values that it would misread are converted here. */
+/**
+ * Encodes mapped rows as JSON. PostgreSQL parses each value as text of its column's type; the values that it would misread are converted
+ * here.
+ */
 import type pg from 'pg'
 import { errorMessage } from '../../../core/errors.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'

@@ -1,6 +1,6 @@
 /**
- * Recognizes the tenants that were deleted after this node's store was last in use, as after a restore. It adds the latest deletion that the
- * node has seen to the timeline's mark. That write precedes every message of the name's next tenant in the journal.
+ * Recognizes the tenants that were deleted after this node's store was last in use, as after a restore. It adds the latest deletion that
+ * the node has seen to the timeline's mark. That write precedes every message of the name's next tenant in the journal.
  */
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { DirectoryReader } from '../../../core/ports/directory.ts'

@@ -33,7 +33,10 @@ const PATH_NAME = 'grapevine-via'
 const PATH_LENGTH_MAX = 32
 /** A bridge adds its id and at most three other entries. */
 const PATH_ENTRIES_MAX = 4 * PATH_LENGTH_MAX
-/** A path entry for a message that a remote broker has sent back to the bridge that sent it, or that has returned through Kafka. No bridge relays it. */
+/**
+ * A path entry for a message that a remote broker has sent back to the bridge that sent it, or that has returned through Kafka. No bridge
+ * relays it.
+ */
 export const ECHO = 'echo'
 /** A path entry for a message that a Kafka source has published. */
 export const FROM_KAFKA = 'kafka'

@@ -104,7 +104,10 @@ export function loggableUsername(username: string | undefined): string | undefin
   return /(?:^|[^\w-])e[wy][\w-]{14,}\.[\w-]+\./.test(username ?? '') ? undefined : username
 }
 
-/** Rechecks the client's certificate against the current CAs and CRLs, and its credentials against the current users if its grant has a `proof`. */
+/**
+ * Rechecks the client's certificate against the current CAs and CRLs, and its credentials against the current users if its grant has a
+ * `proof`.
+ */
 export function isStillAuthenticated(connection: AuthenticatedConnection): boolean {
   const { username = '', grant, authentication, services } = connection
   if (connection.stream.certificate?.fault !== undefined) return false

@@ -29,7 +29,8 @@ function memoryOfQueue(queue: DeliveryQueue): HeldMemory {
   const inflight = Array.from(queue.inflightMessages(), ([, message]) => message)
   const sample = [...inflight, ...queue.waitingFrom(0, SAMPLE_SIZE)]
   if (sample.length === 0) return NO_MEMORY
-  // A small payload is a view of a larger allocation, all of which it keeps in memory. The first one is left out, or it would be multiplied.
+  // A small payload is a view of a larger allocation, all of which it keeps in memory. The first one is left out, or it would be
+  // multiplied.
   const buffers = new Set(sample.map(({ publication }) => publication?.payload.buffer))
   const pinnedBytes = buffers
     .values()

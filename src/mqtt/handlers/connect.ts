@@ -35,7 +35,8 @@ type Request = ConnectRequest & { readonly connection: Connection }
  * 1. Refuses unsupported requests (`connectFault`), banned clients and clients over the connection rate limit.
  * 2. Authenticates, from the packet (credential-check.ts) or by an AUTH exchange (client-authentication.ts).
  * 3. Asks the authorization service, if there is one, about the will. Publishing the will then needs no service, on any node.
- * 4. Refuses or redirects the client if the node is draining, refuses a will that cannot be published, and enforces the per-user connection limits.
+ * 4. Refuses or redirects the client if the node is draining, refuses a will that cannot be published, and enforces the per-user connection
+ *    limits.
  * 5. `SessionEstablisher.connect` finds or claims the session, migrating it if necessary, and sends CONNACK.
  *
  * An in-process client skips the ban check and authentication, and is exempt from `ClientLimits` and ACLs. It still counts towards

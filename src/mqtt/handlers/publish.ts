@@ -21,7 +21,8 @@ import { retryIfFailed } from './refusal.ts'
  *
  * 1. Decodes the packet in place and resolves its topic alias. A tenant's topic gets its prefix.
  * 2. Refuses a message that the client may not publish (`refusalOf`). QoS 1 and 2 may have to wait (`holdOf`).
- *    The authorization service may then deny the message (`denialOf`), and the `onPublish` hook replace, drop or refuse it (`hookVerdictOf`).
+ *    The authorization service may then deny the message (`denialOf`), and the `onPublish` hook replace, drop or refuse it
+ *    (`hookVerdictOf`).
  * 3. Opens a slot for the PUBACK or PUBREC and detects QoS 2 duplicates.
  * 4. `PublishIngress.publish` retains the message and routes it to local sessions and subscribed nodes.
  * 5. Acknowledges only after the journal has committed and those nodes have accepted, or their outboxes hold the message
@@ -236,8 +237,8 @@ function receiptOf({ services: { decoder }, session }: Connection): Receipt | un
 }
 
 /**
- * Returns 'retry' if a QoS ≥ 1 message must wait, or undefined to proceed. Many clients ignore Receive Maximum, so they are slowed down like
- * MQTT 3 clients. That cannot limit the open QoS 2 exchanges, whose PUBREL packets would wait too, so too many of those are a fault.
+ * Returns 'retry' if a QoS ≥ 1 message must wait, or undefined to proceed. Many clients ignore Receive Maximum, so they are slowed down
+ * like MQTT 3 clients. That cannot limit the open QoS 2 exchanges, whose PUBREL packets would wait too, so too many of those are a fault.
  */
 function holdOf(connection: Connection): SinkAction | PacketFault | undefined {
   const { services, session, openReceives } = connection

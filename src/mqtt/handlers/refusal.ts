@@ -59,7 +59,10 @@ async function deadLetter(
   slot.settle()
 }
 
-/** The earlier messages are acknowledged first; otherwise the client would resend them, and subscribers would get duplicates, with every attempt. */
+/**
+ * The earlier messages are acknowledged first; otherwise the client would resend them, and subscribers would get duplicates, with every
+ * attempt.
+ */
 function disconnectUnacknowledged(
   connection: Connection,
   slot: AcknowledgementSlot,

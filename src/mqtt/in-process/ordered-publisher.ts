@@ -145,8 +145,8 @@ export class OrderedPublisher implements LocalPublisher {
   }
 
   /**
-   * A refusal for lack of space is reported in a turn of its own, and later messages wait for that. A bridge thereby acknowledges the earlier
-   * messages and publishes no later one before it disconnects; otherwise subscribers would receive them again with every attempt.
+   * A refusal for lack of space is reported in a turn of its own, and later messages wait for that. A bridge thereby acknowledges the
+   * earlier messages and publishes no later one before it disconnects; otherwise subscribers would receive them again with every attempt.
    */
   #add(message: Publication, settle: (refusal: Refusal | undefined) => void): void {
     const known = this.#pending.add(message, false, refusal => {

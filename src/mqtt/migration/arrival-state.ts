@@ -73,7 +73,9 @@ export class SessionArrival {
     return false
   }
 
-  /** Like `isRepeated`, for a message that was queued on `from` before the session left. Of a long backlog, only some ids are remembered. */
+  /**
+   * Like `isRepeated`, for a message that was queued on `from` before the session left. Of a long backlog, only some ids are remembered.
+   */
   isRepeatedInBacklog(message: QueuedId, from: NodeId): boolean {
     const id = deliveryId(message)
     const heads = (this.#backlogs ??= new Map<NodeId, SegmentHeads>()).getOrInsertComputed(

@@ -11,8 +11,8 @@ type Delivery = Omit<QueuedId, 'position'>
 const hasher = new TopicHasher('delivery ids')
 
 /**
- * Returns the message's id or, for a shared subscription's copy, that id with a 52-bit hash in place of its incarnation. Both are stored and
- * migrate in the same format, so the hash must not change between releases.
+ * Returns the message's id or, for a shared subscription's copy, that id with a 52-bit hash in place of its incarnation. Both are stored
+ * and migrate in the same format, so the hash must not change between releases.
  */
 export function deliveryId({ publication, target }: Delivery): MessageId | undefined {
   const id = publication?.id

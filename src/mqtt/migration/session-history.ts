@@ -140,7 +140,9 @@ export class SessionHistory {
     return group !== undefined && this.#services.journal.watermarks.mayInclude(group, id)
   }
 
-  /** For a message that this node has seen. Gaps omit wills, which a failed owner may have forwarded without committing its own deliveries. */
+  /**
+   * For a message that this node has seen. Gaps omit wills, which a failed owner may have forwarded without committing its own deliveries.
+   */
   mayHaveMissed({ id, qos, topic }: Publication, match: LocalMatch): boolean {
     if (id === undefined) return false
     if (isWillId(id)) return this.arrival !== undefined && qos > 0 && match.qos > 0

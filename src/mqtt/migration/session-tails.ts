@@ -68,7 +68,9 @@ export class SessionTails implements ArrivingTails {
     }
   }
 
-  /** Ends the tails whose previous owner has left permanently or lost its disk since it held the session (PROTOCOL 7.5). Call periodically. */
+  /**
+   * Ends the tails whose previous owner has left permanently or lost its disk since it held the session (PROTOCOL 7.5). Call periodically.
+   */
   endAbandoned(hasLostDataOf: (nodeId: NodeId, token: FencingToken) => boolean): void {
     const { held, waits } = this.#components
     for (const session of waits.withTails) {
@@ -127,7 +129,10 @@ export class SessionTails implements ArrivingTails {
     return this.#components.establisher.claimUnattended(clientId, expiryIntervalSeconds, offeredBy)
   }
 
-  /** True if a tail must stay on the previous owner. Of a backlog, a session takes one frame whenever its consumers have received the previous one. */
+  /**
+   * True if a tail must stay on the previous owner. Of a backlog, a session takes one frame whenever its consumers have received the
+   * previous one.
+   */
   #lacksSpace(session: Session, mark: TailMark): boolean {
     const { room } = this.#services
     if (!room.lacksHeadroom) return false

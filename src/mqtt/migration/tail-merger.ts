@@ -6,8 +6,8 @@
  * behind the tail, because its sender had already dropped the old route. This assumes that every node had that route, which the previous
  * owner awaits, with a timeout, before the handover (session-departures.ts).
  *
- * Invariant: waiting messages of a tail are sent in the tail's order, unless delivery has passed their positions, as after a timeout. Only a
- * retained will can be sent earlier.
+ * Invariant: waiting messages of a tail are sent in the tail's order, unless delivery has passed their positions, as after a timeout. Only
+ * a retained will can be sent earlier.
  */
 import type { NodeId } from '../../../core/ids.ts'
 import type { QueuedRecord, TailMark } from '../../../core/ports/storage/session-journal.ts'

@@ -51,7 +51,10 @@ export class BacklogPass implements Backlog {
   readonly target: SharedTarget
   readonly includesSent: boolean
   end: number
-  /** Set during the first round, which skips the keys of members without space, so that they delay no other key. A second round waits for them. */
+  /**
+   * Set during the first round, which skips the keys of members without space, so that they delay no other key. A second round waits for
+   * them.
+   */
   skippedKeys: Set<number> | undefined = new Set()
   readonly #topic: string
   readonly #services: PassServices

@@ -62,7 +62,9 @@ export class HeldSessions implements SessionHolder {
   readonly unsettled = new Set<Session>()
   /** Other nodes' requests that await confirmation. `hasConnected`: a client has connected here meanwhile. */
   readonly #unconfirmedRequests = new Map<ClientId, { readonly sinceMs: number; hasConnected: boolean }>()
-  /** Restored sessions whose stored record still says "connected". Until that is overwritten, every restart would reset their time offline. */
+  /**
+   * Restored sessions whose stored record still says "connected". Until that is overwritten, every restart would reset their time offline.
+   */
   readonly #unsavedDisconnects: Session[] = []
   /** False until the node has joined and synchronized with its peers. Until then CONNECTs wait, and so do its sessions' wills. */
   isServing = false
@@ -215,7 +217,10 @@ export class HeldSessions implements SessionHolder {
     }
   }
 
-  /** Call for a session from the journal. If its client was connected when the previous incarnation ended, it counts as offline since `sinceMs`. */
+  /**
+   * Call for a session from the journal. If its client was connected when the previous incarnation ended, it counts as offline since
+   * `sinceMs`.
+   */
   restored(session: Session, sinceMs = this.#services.timeline.now()): void {
     // `PresenceEvents` saves the record itself, after it has reported the crash.
     const mustSave = session.isClient && this.#services.options.presenceEvents !== true

@@ -1,8 +1,8 @@
 /**
  * Finds the last retained write of a topic in a connected session's queue, so that a QoS 0 write waits only for its own topic.
  *
- * It misses a write that was evicted, or that was queued before the connection and is still on disk only. Such a write is overtaken, and the
- * stored one is then repeated (PROTOCOL 10.13).
+ * It misses a write that was evicted, or that was queued before the connection and is still on disk only. Such a write is overtaken, and
+ * the stored one is then repeated (PROTOCOL 10.13).
  */
 import { evictOldest } from '../../../core/collections/evict-oldest.ts'
 import { queuedStampOf } from '../../../core/retained/queued-stamp.ts'

@@ -154,7 +154,9 @@ export class Reauthorization implements UserListener {
     }
   }
 
-  /** Gives other clients the messages of shared subscriptions and queues that the session has lost, and resumes queues that it has regained. */
+  /**
+   * Gives other clients the messages of shared subscriptions and queues that the session has lost, and resumes queues that it has regained.
+   */
   #reassign(session: Session): void {
     this.#components.redistributeDenied(session)
     if (session.isConnected && session.isClient) this.#services.queues?.subscriptionsChanged(session.clientId)

@@ -99,8 +99,8 @@ export abstract class SessionSending extends SessionQueue {
   }
 
   /**
-   * True for a write that has waited while a newer one was sent from a migration tail. If the tail is still pending, that may yet happen, and
-   * a repeat would wait in memory and be lost in a crash.
+   * True for a write that has waited while a newer one was sent from a migration tail. If the tail is still pending, that may yet happen,
+   * and a repeat would wait in memory and be lost in a crash.
    */
   #isOvertaken(publication: Publication, { group }: LocalMatch): boolean {
     if (publication.stamp === undefined || group !== undefined) return false
@@ -294,9 +294,9 @@ export abstract class SessionSending extends SessionQueue {
   }
 
   /**
-   * Turns the next message into one for each subscription identifier, so that each copy has an exchange that survives a reconnect. The first
-   * keeps the position, the QoS and the id. The others take the next positions, or go to the end of the queue if those were not left free.
-   * While a copy waits there, the copies of later messages follow it, which keeps each subscription's messages in order.
+   * Turns the next message into one for each subscription identifier, so that each copy has an exchange that survives a reconnect. The
+   * first keeps the position, the QoS and the id. The others take the next positions, or go to the end of the queue if those were not left
+   * free. While a copy waits there, the copies of later messages follow it, which keeps each subscription's messages in order.
    */
   #replaceWithCopies(message: QueuedMessage, publication: Publication): void {
     const { queue } = this

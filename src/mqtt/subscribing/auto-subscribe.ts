@@ -120,7 +120,9 @@ export function sendPendingRetained(connection: ClaimingConnection, session: Ses
   }
 }
 
-/** Returns the function that starts the replays. Each clears `isRetainedPending` after its messages, so that a crash can only repeat them. */
+/**
+ * Returns the function that starts the replays. Each clears `isRetainedPending` after its messages, so that a crash can only repeat them.
+ */
 function holdRetained(
   connection: ClaimingConnection,
   session: Session,

@@ -24,7 +24,9 @@ export type WillEvent =
   | 'ended'
   /** Other nodes have given up on the connection or session while they considered this node dead. */
   | 'lost'
-  /** The client has sent a normal DISCONNECT [MQTT-3.14.4-3] or lost its right to the topic, or another node is responsible for the will. */
+  /**
+   * The client has sent a normal DISCONNECT [MQTT-3.14.4-3] or lost its right to the topic, or another node is responsible for the will.
+   */
   | 'cancelled'
   | 'published-elsewhere'
   | 'sent'

@@ -38,7 +38,9 @@ interface Pause {
   readonly connectedSince: WeakSet<Session>
 }
 
-/** Limits `#paced` while the node is busy or clients are returning. The messages of connected clients would otherwise wait behind the wills. */
+/**
+ * Limits `#paced` while the node is busy or clients are returning. The messages of connected clients would otherwise wait behind the wills.
+ */
 const OVERLOAD_PACED_MAX = 16
 /** The interval at which `noteServing` is called. */
 const TICK_MS = 1000

@@ -42,7 +42,9 @@ export class AwaitedData {
     )
   }
 
-  /** The offline nodes that a promoted replica has messages for. Its store is deleted after the drain, unlike the disk of a stopped node. */
+  /**
+   * The offline nodes that a promoted replica has messages for. Its store is deleted after the drain, unlike the disk of a stopped node.
+   */
   get #recipients(): readonly NodeId[] {
     const { promotedReplica, peers } = this.#context
     return promotedReplica === undefined

@@ -66,7 +66,9 @@ export interface DrainPorts extends OfferPorts, Pick<BrokerPorts, 'shedding'> {
   confirmNoTraffic(done: (isConfirmed: boolean) => void): void
 }
 
-/** With `offlineSessions: 'keep'`, the least time for a client to return for its session, because it must otherwise wait for the restart. */
+/**
+ * With `offlineSessions: 'keep'`, the least time for a client to return for its session, because it must otherwise wait for the restart.
+ */
 const RETURN_BEFORE_RESTART_MS = 10_000
 /** A drain stalls after this long with no ready target, or with only offline nodes to wait for, unless it is forced and has clients. */
 const STALLED_AFTER_MS = 3000

@@ -19,7 +19,9 @@ export const QUERIES_PER_CHECK = 64
 const RECOVERED = NO_HEADROOM
 /** The node lacks headroom for this long after it was above `NO_HEADROOM`, so that each collection does not change the member record. */
 const TIGHT_MS = 30_000
-/** A full heap is collected after this long, and then periodically: a node that has stopped taking work allocates too little to cause that. */
+/**
+ * A full heap is collected after this long, and then periodically: a node that has stopped taking work allocates too little to cause that.
+ */
 const COLLECT_AFTER_MS = 1000
 const COLLECT_INTERVAL_MS = 10_000
 /** The periodic collections take at most this share of the time. */
@@ -154,7 +156,9 @@ export class MemoryMonitor {
     if ((hasGrown || nowMs >= this.#censusAtMs) && shedder.mayBeDue(heap)) this.#queueCensus()
   }
 
-  /** A check can run in the middle of a delivery. A microtask follows it before the next socket is read, which a deferred task would not. */
+  /**
+   * A check can run in the middle of a delivery. A microtask follows it before the next socket is read, which a deferred task would not.
+   */
   #queueCensus(): void {
     if (this.#isCensusQueued) return
     this.#isCensusQueued = true

@@ -1,6 +1,7 @@
 /**
  * Tracks the memory that the kernel counts against the limit of the container or machine. It includes buffers, LevelDB, TLS and the other
- * processes of the node. It also includes garbage and the allocators' free memory, so the process releases those before it reports a shortage.
+ * processes of the node. It also includes garbage and the allocators' free memory, so the process releases those before it reports a
+ * shortage.
  */
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { MemoryResources } from '../../../core/ports/memory.ts'

@@ -148,7 +148,9 @@ export class ReplicaAssignment {
     this.#hostSeenMs = this.#hostPreferredMs = nowMs
   }
 
-  /** Filters out members on machines where the replica recently stalled. If none remain, the fault may be this node's, so all are returned. */
+  /**
+   * Filters out members on machines where the replica recently stalled. If none remain, the fault may be this node's, so all are returned.
+   */
   #withoutStalled(members: readonly Placed[]): readonly Placed[] {
     const sinceMs = this.#clock.now() - AVOIDED_MS
     for (const [machine, atMs] of this.#stalledAtMs) if (atMs <= sinceMs) this.#stalledAtMs.delete(machine)

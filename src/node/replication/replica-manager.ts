@@ -113,8 +113,8 @@ export class ReplicaManager {
   }
 
   /**
-   * While this node's disk is stalled, its replicas stay on their hosts and the last one stays listed, because a new one could not be filled.
-   * The node also promotes no replica, which would fence its owner without being able to take over.
+   * While this node's disk is stalled, its replicas stay on their hosts and the last one stays listed, because a new one could not be
+   * filled. The node also promotes no replica, which would fence its owner without being able to take over.
    */
   setDiskStalled(isStalled: boolean): void {
     this.#isDiskStalled = isStalled

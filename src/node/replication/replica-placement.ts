@@ -26,8 +26,8 @@ export function chooseReplicaHost(
 }
 
 /**
- * Picks the host of one of two replicas, given the host of the other. `candidates` are the members on all remaining machines. Applied to each
- * replica in turn, it arrives at the same two hosts from any start.
+ * Picks the host of one of two replicas, given the host of the other. `candidates` are the members on all remaining machines. Applied to
+ * each replica in turn, it arrives at the same two hosts from any start.
  */
 export function chooseHostBeside(
   self: Placed,

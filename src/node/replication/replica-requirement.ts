@@ -2,7 +2,9 @@
 import type { ClockAndLogger } from '../../../core/ports/base-ports.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 
-/** A node without a listed replica waits this long for its first. A large store takes longer to copy, and is on one disk meanwhile anyway. */
+/**
+ * A node without a listed replica waits this long for its first. A large store takes longer to copy, and is on one disk meanwhile anyway.
+ */
 export const FIRST_REPLICA_WAIT_MS = 2000
 
 interface ReplicaProspects {

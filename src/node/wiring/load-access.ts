@@ -143,7 +143,9 @@ function aclContextOf(
   }
 }
 
-/** Returns the settings on which nodes must agree. Those that release 0.2.0 lacks count only if set, so that its digest stays comparable. */
+/**
+ * Returns the settings on which nodes must agree. Those that release 0.2.0 lacks count only if set, so that its digest stays comparable.
+ */
 function comparedSettings(auth: NodeConfig['auth']): unknown[] {
   const { anonymous, order, directory, postgres } = auth
   const refuseUnreadable = auth.refuseUnreadable === true // the same file must have the same digest as in 0.7.0

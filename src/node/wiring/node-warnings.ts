@@ -12,7 +12,10 @@ const TRIAL =
 const SET_ASIDE =
   'has set aside a replica that was newer than the disk its node started from, so acknowledged messages may be missing'
 
-/** Logs the ways in which the node departs from its configuration. Returns a function that lists them, and a crash loop, for `grapevine status`. */
+/**
+ * Logs the ways in which the node departs from its configuration. Returns a function that lists them, and a crash loop, for
+ * `grapevine status`.
+ */
 export async function watchWarnings(
   { config, components: { worker }, ports: { logger } }: Startup,
   { coordinator }: BrokerNode,

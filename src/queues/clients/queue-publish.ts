@@ -32,7 +32,9 @@ export function ackProperties(delivery: MessageRef, queue: string): Uint8Array {
   return group === '' ? messageId : Buffer.concat([messageId, encodeUserProperty(GROUP_PROPERTY, group)])
 }
 
-/** An ACL that allows `$queue/#` was not written for the queues that the broker creates itself, and would expose their sources' messages. */
+/**
+ * An ACL that allows `$queue/#` was not written for the queues that the broker creates itself, and would expose their sources' messages.
+ */
 export function isClosedToClients(queue: QueueDeclaration | undefined): boolean {
   return queue?.connector !== undefined || isDefaultDeadLetters(queue)
 }

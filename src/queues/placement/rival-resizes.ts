@@ -1,8 +1,8 @@
 /**
  * Handles local partitions of a resize whose number a restored coordination store has issued again (`areRivalResizes`).
  *
- * Invariant: such a partition loses its ownership record to the declared one, whatever their tokens, and becomes an orphan. As the winner it
- * would reject the forwards that are pending for its own share of the messages.
+ * Invariant: such a partition loses its ownership record to the declared one, whatever their tokens, and becomes an orphan. As the winner
+ * it would reject the forwards that are pending for its own share of the messages.
  */
 import type { ClusterEpoch } from '../../../coordination/store/cluster-epoch.ts'
 import type { ClientId } from '../../../core/ids.ts'

@@ -12,7 +12,10 @@ type Changes = Partial<
   Pick<Publication, 'topic' | 'payload' | 'qos' | 'retain' | 'properties' | 'expiresAtMs' | 'id'>
 >
 
-/** Returns a changed copy of a message, or throws if a client could not have published it. Spreading would lose a `PlainPublication`'s payload. */
+/**
+ * Returns a changed copy of a message, or throws if a client could not have published it. Spreading would lose a `PlainPublication`'s
+ * payload.
+ */
 export function derive(
   original: Publication,
   changes: Changes,

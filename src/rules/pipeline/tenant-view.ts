@@ -27,7 +27,8 @@ export function localMessage(tenant: Tenant, message: Publication): Publication 
 
 export function fullOutput(tenant: Tenant, original: Publication, output: RuleOutput): RuleOutput | Refusal {
   if (tenant === undefined) return output
-  // This cluster's bridges bind loop markers to the full topic. Those of a remote bridge that logs in to the tenant stay with the local one.
+  // This cluster's bridges bind loop markers to the full topic. Those of a remote bridge that logs in to the tenant stay with the local
+  // one.
   const isMarked = withMarkersFor(original, original) !== original.properties
   const inTenant = (local: Publication): Publication =>
     withTopic(local, fullTopic(tenant, local.topic), isMarked)

@@ -87,7 +87,9 @@ export interface SessionDetails {
 export interface DrainOptions {
   /** The most clients to disconnect per second, ≥ 1. */
   readonly ratePerSecond: number
-  /** Monotonic time by which to disconnect all clients, as far as `ratePerSecond` allows, even if the cluster cannot take them that fast. */
+  /**
+   * Monotonic time by which to disconnect all clients, as far as `ratePerSecond` allows, even if the cluster cannot take them that fast.
+   */
   readonly disconnectByMs?: number
   /** Drain even if no other node is ready to take the sessions; persistent sessions then stay on this node's disk. */
   readonly isForced: boolean
@@ -164,7 +166,10 @@ export interface NodeControl {
   drainStatus(): DrainStatus
   /** Returns the cluster's subscription mode and the progress of any switch. */
   mode(): ModeStatus
-  /** Starts a subscription mode switch; `isForced` ignores the subscriptions' size. Rejects with COORDINATION_UNAVAILABLE if the outcome is unknown. */
+  /**
+   * Starts a subscription mode switch; `isForced` ignores the subscriptions' size. Rejects with COORDINATION_UNAVAILABLE if the outcome is
+   * unknown.
+   */
   setMode(to: SubscriptionMode, isForced?: boolean): Promise<ModeAnswer>
   /** Makes the checks of `setMode` and changes nothing. Rejects with COORDINATION_UNAVAILABLE. */
   checkMode(to: SubscriptionMode): Promise<SwitchCheck>

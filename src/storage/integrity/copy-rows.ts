@@ -22,8 +22,8 @@ export type FetchRows = (range: KeyRange, isContinued: boolean) => Promise<Fetch
 export type CopyQuality = 'good' | 'damaged' | 'unavailable'
 
 /**
- * Replaces missing and damaged rows. With `mayBeOutdated`, a good copy also overrides rows that look valid, because a lost write exposes the
- * row's older version. Damaged rows that the copy lacks are left to the caller.
+ * Replaces missing and damaged rows. With `mayBeOutdated`, a good copy also overrides rows that look valid, because a lost write exposes
+ * the row's older version. Damaged rows that the copy lacks are left to the caller.
  */
 export async function copyRows(
   store: CheckedStore,

@@ -29,8 +29,8 @@ interface SharedPayload extends ReadablePayload {
 /**
  * The shared payloads in the local store. Reference counts are kept in memory only, and rebuilt while the sessions load.
  *
- * Invariant: a payload is written no later than the first row that refers to it, and deleted no earlier than the last. A crash can therefore
- * leave an unreferenced payload, which `deleteUnused` deletes, but no dangling reference.
+ * Invariant: a payload is written no later than the first row that refers to it, and deleted no earlier than the last. A crash can
+ * therefore leave an unreferenced payload, which `deleteUnused` deletes, but no dangling reference.
  */
 export class StoreSharedPayloads implements SharedPayloads {
   readonly #writer: JournalWriter

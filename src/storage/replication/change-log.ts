@@ -2,8 +2,8 @@
  * A persistent log of the keys that a node's latest writes changed. After a restart it tells which rows of a replica can differ from the
  * store, so that the resync need not compare all rows (PROTOCOL 16.11).
  *
- * Each entry is written atomically with the changes that it lists. Invariant: the entries account for every change to a replicated key since
- * the oldest of them. Whenever that is in doubt, the log starts again.
+ * Each entry is written atomically with the changes that it lists. Invariant: the entries account for every change to a replicated key
+ * since the oldest of them. Whenever that is in doubt, the log starts again.
  */
 import { createHash } from 'node:crypto'
 import type { Store, StoreOpenings, StoreOperation } from '../../../core/ports/storage/store.ts'
@@ -67,7 +67,9 @@ export class ChangeLog {
     this.lastLoaded = lastLoaded
   }
 
-  /** Loads the log. It starts empty unless all entries are intact and the last is from the store's previous opening and this `machineRun`. */
+  /**
+   * Loads the log. It starts empty unless all entries are intact and the last is from the store's previous opening and this `machineRun`.
+   */
   static async load(
     store: Pick<Store, 'page'>,
     { previous = '', current }: StoreOpenings,

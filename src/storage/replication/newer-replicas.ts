@@ -14,7 +14,9 @@ interface NewerReplicasContext extends ClockAndLogger {
 
 const RETRY_MS = 5000
 
-/** Sets aside the hosted replicas that have writes which their running owners lack, before they are resynced or deleted (PROTOCOL 16.15). */
+/**
+ * Sets aside the hosted replicas that have writes which their running owners lack, before they are resynced or deleted (PROTOCOL 16.15).
+ */
 export class NewerReplicas {
   readonly #context: NewerReplicasContext
   readonly #copying = new Map<NodeId, Promise<void>>()

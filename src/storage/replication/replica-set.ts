@@ -44,11 +44,14 @@ interface Slot {
   host: NodeId | undefined
   /** The replica that the replica record should list. During a move, it is the one on the former host. */
   listed: NamedReplica | undefined
-  /** A replica that is not in the replica record yet, although commits already wait for it. It is added once it confirms batches up to `from`. */
+  /**
+   * A replica that is not in the replica record yet, although commits already wait for it. It is added once it confirms batches up to
+   * `from`.
+   */
   joining: { readonly replica: NamedReplica; readonly from: number } | undefined
   /**
-   * The last confirmation from a replica whose removal from the replica record was still being recorded. It is kept so that the replica can rejoin
-   * afterwards, even if no further write prompts another confirmation.
+   * The last confirmation from a replica whose removal from the replica record was still being recorded. It is kept so that the replica can
+   * rejoin afterwards, even if no further write prompts another confirmation.
    */
   confirmedDuringRemoval: { readonly nodeId: NodeId; readonly state: ReplicaState } | undefined
 }
@@ -62,8 +65,8 @@ const PROBE_KEY = 'retained-alive/probe'
  * Tracks the replicas of this node's store and which of them are in sync.
  *
  * The replica record in the coordination store lists the in-sync replicas. A batch is committed only once its replicated rows are on every
- * replica that the replica record may name. Invariant: a replica is added to the replica record only after it has caught up, and is waited for until the
- * replica record is known not to name it.
+ * replica that the replica record may name. Invariant: a replica is added to the replica record only after it has caught up, and is waited
+ * for until the replica record is known not to name it.
  */
 export class ReplicaSet implements ReplicationTarget {
   readonly #context: ReplicaSetContext
@@ -357,7 +360,10 @@ export class ReplicaSet implements ReplicationTarget {
     })
   }
 
-  /** Returns the time from which the lag of the last written group counts. If that is when a link failed, it applies only to the host `unlinked`. */
+  /**
+   * Returns the time from which the lag of the last written group counts. If that is when a link failed, it applies only to the host
+   * `unlinked`.
+   */
   #lagStart(): { readonly sinceMs: number; readonly unlinked?: NodeId } {
     const nowMs = this.#context.clock.now()
     const listed = this.#listed()

@@ -170,7 +170,10 @@ export class Replica {
     this.#write({ name: this.#state.name, incarnation: 0, number: 0, was: formatPosition(this.#state) }, [])
   }
 
-  /** Responds to `ask` as an incomplete replica does. Unlike `distrust`, it keeps the position, which a restarting owner compares with its disk. */
+  /**
+   * Responds to `ask` as an incomplete replica does. Unlike `distrust`, it keeps the position, which a restarting owner compares with its
+   * disk.
+   */
   requestFullResync(): void {
     this.#link?.reply(encodeState(INCOMPLETE))
   }
@@ -269,7 +272,9 @@ export class Replica {
     await this.store.flush()
   }
 
-  /** Writes the pending resync changes if they have reached `changesBytesMax`, which makes the replica incomplete, or if it is so already. */
+  /**
+   * Writes the pending resync changes if they have reached `changesBytesMax`, which makes the replica incomplete, or if it is so already.
+   */
   #spillIfLarge(resync: ReplicaResync): void {
     if (resync.bytes < (this.name === '' ? 1 : this.#options.changesBytesMax)) return
     this.#state = INCOMPLETE

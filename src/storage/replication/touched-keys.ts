@@ -8,8 +8,8 @@ const GENERATION_KEYS_MIN = 2 * limits.writeOperationsMax
 /**
  * The keys that write groups have changed during a resync, and whose rows the owner may have read before that change.
  *
- * A long resync of a busy store would collect millions of them, so they are kept in two generations. The older one is dropped once the owner
- * has committed its changes, and has read the rows of all further index frames after that.
+ * A long resync of a busy store would collect millions of them, so they are kept in two generations. The older one is dropped once the
+ * owner has committed its changes, and has read the rows of all further index frames after that.
  */
 export class TouchedKeys {
   #older = new Set<string>()

@@ -15,7 +15,9 @@ export function configuredQueuesOf({ queues, connectors }: NodeConfig): QueueOpt
   }))
 }
 
-/** Returns the keys that a file can set. A connector's `partitions` is the actual number, which lags behind its definition until the resize. */
+/**
+ * Returns the keys that a file can set. A connector's `partitions` is the actual number, which lags behind its definition until the resize.
+ */
 export function definitionOf({ connector, ...queue }: QueueOptions): Definition {
   const { name, filters, partitions = 1 } = queue
   const options = Object.fromEntries(Object.entries(queue).filter(([key]) => key in queueSchema.shape))

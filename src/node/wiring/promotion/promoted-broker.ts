@@ -192,7 +192,9 @@ async function openBroker(
   return broker
 }
 
-/** Reports the heap as exhausted early, so that loading aborts before the heap is full: a full node refuses messages for offline clients. */
+/**
+ * Reports the heap as exhausted early, so that loading aborts before the heap is full: a full node refuses messages for offline clients.
+ */
 function withHeadroom(monitor: ResourceMonitor): Capacity {
   let queries = 0
   return {
