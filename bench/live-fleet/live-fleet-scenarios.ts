@@ -72,9 +72,13 @@ function sizedScenario(
     title,
     group: 'live-fleets',
     description:
-      `${devices} MQTT 3.1.1 devices with ${cleanSession ? 'clean' : 'persistent'} sessions and retained wills on ${nodes} nodes${workers > 1 ? ` with ${workers} workers each` : ''}, ` +
-      `over ${isTls ? 'TLS' : 'TCP'}; ${rate === Infinity ? description : `${rate} connections drop per second`}; ` +
-      `Grapevine is a cluster ${event === 'index-loss' ? 'that shares its indexes' : 'with default settings'}${hasBackend ? ', with a backend' : ''}${hasMosquitto ? ', the Mosquittos are independent' : ''}; nothing is pinned`,
+      `${devices} MQTT 3.1.1 devices with ${cleanSession ? 'clean' : 'persistent'} sessions and retained wills on ${nodes} nodes` +
+      (workers > 1 ? ` with ${workers} workers each` : '') +
+      `, over ${isTls ? 'TLS' : 'TCP'}; ${rate === Infinity ? description : `${rate} connections drop per second`}; ` +
+      `Grapevine is a cluster ${event === 'index-loss' ? 'that shares its indexes' : 'with default settings'}` +
+      (hasBackend ? ', with a backend' : '') +
+      (hasMosquitto ? ', the Mosquittos are independent' : '') +
+      '; nothing is pinned',
     metrics: [
       { key: 'seconds', title: 'all back', unit: 's', better: 'lower' },
       { key: 'firstPercentSeconds', title: '1 % back', unit: 's', better: 'lower' },

@@ -95,9 +95,10 @@ async function waitUntilHealthy(
     if (isStopping()) throw new Error('the private etcd was stopped before it answered')
     if (clock.now() > deadline) {
       const lastLine = (await readFile(logFile, 'utf8').catch(() => '')).trimEnd().split('\n').at(-1) ?? ''
+      const ending = lastLine === '' ? '' : `, which ends with: ${lastLine}`
       throw new GrapevineError(
         'ETCD_UNREACHABLE',
-        `the private etcd did not answer in ${HEALTHY_WITHIN_MS / 1000} s; see ${logFile}${lastLine === '' ? '' : `, which ends with: ${lastLine}`}`,
+        `the private etcd did not answer in ${HEALTHY_WITHIN_MS / 1000} s; see ${logFile}${ending}`,
       )
     }
     await pause(clock, HEALTH_CHECK_INTERVAL_MS)

@@ -154,10 +154,14 @@ async function listenHost(nodeId: string, host: string): Promise<string> {
   const addresses = (await lookup(host, { all: true }).catch(() => [])).map(({ address }) => address)
   const binds = await Promise.allSettled(addresses.map(address => reservePort(address, 0)))
   const isLocal = binds.some(({ status }) => status === 'fulfilled')
+  const fault =
+    addresses.length === 0
+      ? 'cannot be resolved'
+      : 'is not this machine (behind NAT, use the private address)'
   if (!isLocal)
     throw new GrapevineError(
       'ADDRESS_UNAVAILABLE',
-      `${host}, the host of ${nodeId}, ${addresses.length === 0 ? 'cannot be resolved' : 'is not this machine (behind NAT, use the private address)'}; ` +
+      `${host}, the host of ${nodeId}, ${fault}; ` +
         'check --node.id and the token, or correct the host with --voters or --host',
     )
   const bound = bindHost({ host })

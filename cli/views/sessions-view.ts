@@ -81,22 +81,27 @@ export function renderSession(
   ].join('\n')
 }
 
+function clientText({ nodeId, clientId, connected }: RemovedView | ReleasedView | SubscribedView): string {
+  return `${printableName(clientId)} (${connected ? 'connected' : 'offline'}, on ${nodeId})`
+}
+
 /** `filter` is undefined if the whole session was removed. */
 export function renderRemoval(view: RemovedView, filter: string | undefined): string {
-  const { nodeId, clientId, dryRun, connected, subscriptions, queued } = view
-  const client = `${printableName(clientId)} (${connected ? 'connected' : 'offline'}, on ${nodeId})`
+  const { dryRun, subscriptions, queued } = view
+  const client = clientText(view)
+  const contents = `${counted(subscriptions, 'subscription')} and ${counted(queued, 'queued message')}`
   return filter === undefined
-    ? `${dryRun ? 'would delete' : 'deleted'} the session of ${client} with ${counted(subscriptions, 'subscription')} and ${counted(queued, 'queued message')}`
+    ? `${dryRun ? 'would delete' : 'deleted'} the session of ${client} with ${contents}`
     : `${dryRun ? 'would unsubscribe' : 'unsubscribed'} ${client} from ${printableName(filter)}; MQTT does not tell the client`
 }
 
-export function renderRelease({ nodeId, clientId, connected }: ReleasedView): string {
-  return `released ${printableName(clientId)} (${connected ? 'connected' : 'offline'}, on ${nodeId}); the next user to connect with it gets the session`
+export function renderRelease(view: ReleasedView): string {
+  return `released ${clientText(view)}; the next user to connect with it gets the session`
 }
 
 export function renderSubscribed(view: SubscribedView): string {
-  const { nodeId, clientId, connected, filter, qos, retainedSkipped } = view
-  const line = `subscribed ${printableName(clientId)} (${connected ? 'connected' : 'offline'}, on ${nodeId}) to ${printableName(filter)} at QoS ${qos}`
+  const { filter, qos, retainedSkipped } = view
+  const line = `subscribed ${clientText(view)} to ${printableName(filter)} at QoS ${qos}`
   return retainedSkipped
     ? `${line}\nretained messages may be missing from its queue; repeat the command while the client is connected`
     : line

@@ -22,7 +22,8 @@ export function capacityReport({ result, measured }: CapacityRun, constants: Con
   return {
     title: 'Grapevine: capacity',
     subtitle:
-      `${quantityText(nodes, 'node')}${workers === 1 ? '' : ` with ${workers} workers each`}, ${millionsText(clients)} clients, ${millionsText(clients * subscriptionsPerClient)} subscriptions` +
+      `${quantityText(nodes, 'node')}${workers === 1 ? '' : ` with ${workers} workers each`}, ` +
+      `${millionsText(clients)} clients, ${millionsText(clients * subscriptionsPerClient)} subscriptions` +
       (result.isComplete ? '' : ' (interrupted: not everything was built)'),
     sections: [
       ...verdictReport(plan, constants, result.loads[0]).sections,

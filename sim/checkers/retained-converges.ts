@@ -40,7 +40,10 @@ export const retainedConverges: Checker = ({ history, retained, clockAheadMs, en
     violations.push({
       invariant: 10,
       atMs: later.acknowledgedMs ?? 0,
-      detail: `${topic} still has ${payload} (acknowledged ${seconds(kept.acknowledgedMs)}), though ${payloadOf(later.publisher, later.sequence)}${later.isEmpty ? ', its deletion,' : ''} was sent at ${seconds(later.sends[0]?.atMs)} and acknowledged at ${seconds(later.acknowledgedMs)}`,
+      detail:
+        `${topic} still has ${payload} (acknowledged ${seconds(kept.acknowledgedMs)}), ` +
+        `though ${payloadOf(later.publisher, later.sequence)}${later.isEmpty ? ', its deletion,' : ''} ` +
+        `was sent at ${seconds(later.sends[0]?.atMs)} and acknowledged at ${seconds(later.acknowledgedMs)}`,
     })
   }
   return violations

@@ -5,7 +5,10 @@ import { unpadded } from './history.ts'
 export function describePacket(packet: Packet): string {
   switch (packet.cmd) {
     case 'publish':
-      return `PUBLISH ${packet.messageId ?? '-'} q${packet.qos}${packet.dup ? ' dup' : ''} ${packet.topic} ${unpadded(packet.payload.toString())}`
+      return (
+        `PUBLISH ${packet.messageId ?? '-'} q${packet.qos}${packet.dup ? ' dup' : ''} ` +
+        `${packet.topic} ${unpadded(packet.payload.toString())}`
+      )
     case 'connack':
       return `CONNACK ${packet.reasonCode ?? packet.returnCode ?? 0} present=${packet.sessionPresent}`
     case 'disconnect':

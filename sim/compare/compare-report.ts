@@ -24,7 +24,8 @@ export function compareReport(result: CompareResult): Report {
   return {
     title: 'Grapevine: architectures compared',
     subtitle:
-      `${nodes} nodes${workers === 1 ? '' : ` with ${workers} workers each`}, ${millionsText(clients)} clients, ${millionsText(clients * subscriptionsPerClient)} subscriptions` +
+      `${nodes} nodes${workers === 1 ? '' : ` with ${workers} workers each`}, ` +
+      `${millionsText(clients)} clients, ${millionsText(clients * subscriptionsPerClient)} subscriptions` +
       (result.isComplete ? '' : ' (interrupted: not everything was simulated)'),
     sections: [
       matrixSection(result),

@@ -98,7 +98,8 @@ function accessWarnings(cluster: ClusterView): HealthWarning[] {
     .filter(({ accessDiffers, nodeId }) => accessDiffers && !explained.includes(nodeId))
     .map(({ nodeId }) => nodeId)
   if (nodes.length === 0) return []
-  const message = `${nodeList(nodes)} ${nodes.length === 1 ? 'has' : 'have'} different users or ACLs than ${cluster.nodeId}: give all nodes the same files, then run "grapevine reload --all"`
+  const verb = nodes.length === 1 ? 'has' : 'have'
+  const message = `${nodeList(nodes)} ${verb} different users or ACLs than ${cluster.nodeId}: give all nodes the same files, then run "grapevine reload --all"`
   return [warningOf('settings-differ', nodes, message)]
 }
 

@@ -42,12 +42,20 @@ function offlineMessage(
   { nodeId, replicaHost, isReplicaAvailable, isWorker }: OfflineNode,
   members: readonly Member[],
 ): string {
-  if (isWorker === true)
-    return `worker ${nodeId} is down: its sessions wait until it restarts${isReplicaAvailable ? ` or fails over to ${replicaHost}` : ''}; read the log of its node`
-  if (members.some(member => member.nodeId === nodeId && member.promotedReplica === undefined))
-    return replicaHost !== null && isReplicaAvailable
-      ? `${nodeId} has rejoined empty: failover of its earlier sessions to ${replicaHost} is pending`
-      : `${nodeId} has rejoined empty, and its earlier sessions are unavailable: ${replicaHost === null ? 'if they are' : `start ${replicaHost}, or if that is`} permanently lost, run grapevine nodes forget ${nodeId} --force`
+  if (isWorker === true) {
+    const orFailover = isReplicaAvailable ? ` or fails over to ${replicaHost}` : ''
+    return `worker ${nodeId} is down: its sessions wait until it restarts${orFailover}; read the log of its node`
+  }
+  if (members.some(member => member.nodeId === nodeId && member.promotedReplica === undefined)) {
+    if (replicaHost !== null && isReplicaAvailable)
+      return `${nodeId} has rejoined empty: failover of its earlier sessions to ${replicaHost} is pending`
+    const forget = `run grapevine nodes forget ${nodeId} --force`
+    const remedy =
+      replicaHost === null
+        ? `if they are permanently lost, ${forget}`
+        : `start ${replicaHost}, or if that is permanently lost, ${forget}`
+    return `${nodeId} has rejoined empty, and its earlier sessions are unavailable: ${remedy}`
+  }
   if (replicaHost === null)
     return `${nodeId} is down and has no in-sync replica: messages for its sessions are kept until it returns; if it is permanently lost, run grapevine nodes forget ${nodeId}`
   return isReplicaAvailable

@@ -20,8 +20,9 @@ export const reloadCommand = defineCommand({
     if (argv.json) print(JSON.stringify(argv.all ? done : done[0], null, 2))
     else {
       for (const { nodeId, disconnected, applied = [], needsRestart = [], warnings = [] } of done) {
+        const verb = disconnected === 1 ? 'was' : 'were'
         print(
-          `${nodeId} reloaded its users, ACLs and certificates; ${counted(disconnected, 'client')} lost access and ${disconnected === 1 ? 'was' : 'were'} disconnected`,
+          `${nodeId} reloaded its users, ACLs and certificates; ${counted(disconnected, 'client')} lost access and ${verb} disconnected`,
         )
         if (applied.length > 0) print(`${nodeId} applied ${applied.join(', ')}`)
         if (needsRestart.length > 0) print(`${nodeId} needs a restart for ${needsRestart.join(', ')}`)
