@@ -83,10 +83,9 @@ function pauseText({ reason, nodeIds }: QueuePause): string {
   return `waiting for earlier messages from ${nodeIds.join(', ')}; start a node that is down, or run grapevine nodes forget if it is permanently lost`
 }
 
-const AT_SHARE = {
-  consumed: 'refuses publishers',
-  streamed: 'is trimmed as a stream log',
-  'dead-letters': 'drops its oldest dead letters',
+function behaviourAtShare({ streamOnly, usage }: QueueView): string {
+  if (streamOnly === true) return 'is trimmed as a stream log'
+  return usage === 'dead-letters' ? 'drops its oldest dead letters' : 'refuses publishers'
 }
 
 export function renderQueue(queue: QueueView): string {
@@ -95,10 +94,9 @@ export function renderQueue(queue: QueueView): string {
   const { ordered, ackTopics, partitions, deliveriesMax } = queue
   const deliveries =
     deliveriesMax === undefined ? '' : ` or ${counted(deliveriesMax, 'delivery', 'deliveries')}`
-  const atShare = AT_SHARE[queue.usage ?? 'consumed']
   const size =
     queue.sharesDisk === true
-      ? `${atShare} at its share of the disk, now ${maxBytes} bytes`
+      ? `${behaviourAtShare(queue)} at its share of the disk, now ${maxBytes} bytes`
       : `${maxBytes} bytes`
   const lines = [
     ['topics', [...filters.map(printableName), `$queue/${name}/#`].join(', ')],
@@ -114,6 +112,7 @@ export function renderQueue(queue: QueueView): string {
         : `after ${counted(attemptsMax, 'attempt')}${deliveries}, to ${deadLetters}`,
     ],
   ]
+  if (queue.streamOnly === true) lines.push(['read', `only as $stream/${name}`])
   if (ackTopics) lines.push(['acknowledge', `by publishing to $queue/${name}/$ack`])
   if (ordered) lines.push(['order', 'one message at a time per partition-key, or else per topic'])
   if (status === null) lines.push(['status', 'unknown: its node is unreachable'])

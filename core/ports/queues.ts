@@ -17,11 +17,10 @@ export interface QueueDeclaration {
    * Without it, the queue may grow to its share of the disk (PROTOCOL 1.17).
    */
   readonly maxBytes?: number | undefined
-  /**
-   * `consumed` once a client has consumed the queue; `streamed` while clients have only read it as a stream; absent until either.
-   * `dead-letters` for a default dead-letter queue, which clients cannot use.
-   */
-  readonly usage?: 'consumed' | 'streamed' | 'dead-letters' | undefined
+  /** If true, the queue is a stream log: it refuses new consumers, and drops its oldest messages at its limit instead of refusing publishers. */
+  readonly streamOnly?: boolean | undefined
+  /** Set for a default dead-letter queue, which clients cannot use. */
+  readonly usage?: 'dead-letters' | undefined
   /** Older messages expire. Undefined means no age limit. */
   readonly maxAgeMs?: number | undefined
   /** Maximum number of unacknowledged messages per consumer. Does not apply to stream readers. */

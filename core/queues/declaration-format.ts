@@ -41,6 +41,7 @@ const fields = objectFormat<QueueDeclaration>({
   former: 'former',
   filters: 'filters',
   maxBytes: 'maxBytes',
+  streamOnly: 'streamOnly',
   usage: 'usage',
   maxAgeMs: 'maxAgeMs',
   inflightMax: 'inflightMax',

@@ -105,6 +105,11 @@ export const adminErrorCodes = {
     'Wait until `grapevine queues show` lists only the new partitions.',
   ],
   QUEUE_EXISTS: [409, 'A queue of that name exists.', 'Delete it first, or choose another name.'],
+  QUEUE_HAS_CONSUMERS: [
+    409,
+    'A queue with consumers would become a stream log, which drops its oldest messages.',
+    'Create a separate queue or group for the log, stop the consumers, or force the update.',
+  ],
   QUEUE_OPTION_FIXED: [
     409,
     'That option of a queue cannot be updated.',

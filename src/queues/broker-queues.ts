@@ -46,7 +46,7 @@ import { MissingQueues } from './missing-queues.ts'
 import { perQueueMetrics } from './per-queue-metrics.ts'
 import { queueMetrics } from './queue-metrics.ts'
 import { updatedDeclaration } from './queue-update.ts'
-import { QueueUsage } from './queue-usage.ts'
+import { namedDeadLettersCheck } from './named-dead-letters.ts'
 import { partitionBalancer } from './placement/partition-balancer.ts'
 import { PartitionLocator } from './placement/partition-locator.ts'
 import { RivalResizes } from './placement/rival-resizes.ts'
@@ -86,7 +86,6 @@ export class BrokerQueues implements QueueControl, Feature {
   /** Called when a partition opens here or is updated, and without a dispatcher when it closes other than by `stop`. */
   onPartitionChanged: (name: string, dispatcher: QueueDispatcher | undefined) => void = () => undefined
   readonly #ports: QueuePorts
-  readonly #usage: QueueUsage
   readonly #rivals: RivalResizes
   readonly #locator: PartitionLocator
   readonly #missing: MissingQueues
@@ -150,9 +149,7 @@ export class BrokerQueues implements QueueControl, Feature {
       isRouted: name => this.isRouted(name),
       publish: this.#publish,
     })
-    this.#usage = new QueueUsage(this.records)
     this.clients = new ClientQueues({
-      usage: this.#usage,
       deadLetters: this.deadLetters,
       declarations: this.records,
       connector: this.connector,
@@ -266,11 +263,12 @@ export class BrokerQueues implements QueueControl, Feature {
       recordOf: clientId => this.#locator.recordOf(clientId),
       onSurrendered: () => this.#changed(),
     })
+    const checkNamedDeadLetters = namedDeadLettersCheck(this.records)
     this.#checkTimer = clock.repeat(CHECK_INTERVAL_MS, () => {
       this.#missing.declare()
       this.#resizer?.check()
       checkReclaims()
-      this.#usage.check()
+      checkNamedDeadLetters()
       if (!mqtt.sessions.isDraining) rebalance()
     })
     this.#missing.declare()

@@ -31,6 +31,12 @@ export const queueOptions = {
   maxAgeMs: integer(1000, 2 ** 50)
     .optional()
     .describe('older messages are discarded (default: no limit)'),
+  streamOnly: z
+    .boolean()
+    .optional()
+    .describe(
+      'the queue is a log: clients can only read it as $stream/NAME, and at its limit it drops its oldest messages instead of refusing publishers',
+    ),
   inflightMax: integer(1, 32_767)
     .default(10)
     .describe('maximum messages in flight per consumer; at most half of its Receive Maximum'),

@@ -12,7 +12,7 @@ import { BODY_AT, bodyEnd } from '../../src/storage/record-seal.ts'
 import { decodeSession, encodeSession } from '../../src/storage/session-record-codec.ts'
 
 const QUEUE_FIELDS = `
-  "name": "jobs", "id": "q2", "former": ["q1"], "filters": ["a/#"], "maxBytes": 1, "usage": "consumed", "maxAgeMs": 2, "inflightMax": 3, "answerMs": 4,
+  "name": "jobs", "id": "q2", "former": ["q1"], "filters": ["a/#"], "maxBytes": 1, "streamOnly": true, "usage": "dead-letters", "maxAgeMs": 2, "inflightMax": 3, "answerMs": 4,
   "attemptsMax": 5, "deliveriesMax": 6, "ackTopics": true, "ordered": true, "deadLetters": "dead", "partitions": 7,
   "formerRemoteFilters": ["b"], "revision": 8, "growth": 9, "older": {"partitions": 2, "growth": 1, "open": [0], "kept": [0, 1]},
   "fileHistory": {"versions": ["v"], "applied": [{"name": "jobs", "fingerprint": "v"}]},
@@ -43,7 +43,8 @@ const queue: Required<Omit<QueueDeclaration, 'connector' | 'part'>> = {
   former: ['q1'],
   filters: ['a/#'],
   maxBytes: 1,
-  usage: 'consumed',
+  streamOnly: true,
+  usage: 'dead-letters',
   maxAgeMs: 2,
   inflightMax: 3,
   ackTimeoutMs: 4,

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import type { QueuesView, QueueView } from '../../src/schemas/admin/queues.ts'
 import { runCli } from '../cli/run-cli.ts'
+import { until } from '../support/polling.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
@@ -119,6 +120,21 @@ describe('updating a durable queue on two real nodes', function () {
     await publish('c', 'x'.repeat(1000))
     const { messages, dropped } = (await show('c')).status ?? {}
     assert.deepEqual({ messages, dropped }, { messages: 2, dropped: 4 })
+  })
+
+  it('makes a queue with a consumer a stream log only by force, and then refuses new consumers', async () => {
+    await create('log', {})
+    const consumer = await RawClient.open(Number(mesh.node(0).mqttAddress.split(':').at(-1)), 5)
+    await consumer.connect({ clientId: 'log-consumer' })
+    await consumer.subscribe('$queue/log', { qos: 1 })
+    await until(async () => (await show('log')).status?.consumers.length === 1)
+    assert.match(await (await update('log', { streamOnly: true })).text(), /QUEUE_HAS_CONSUMERS/)
+    assert.equal((await update('log', { streamOnly: true, force: true })).status, 200)
+    assert.equal((await show('log')).streamOnly, true)
+    assert.deepEqual((await consumer.subscribe('$queue/log/#', { qos: 1 })).granted, [0x83])
+    await consumer.disconnect()
+    assert.equal((await update('log', { streamOnly: false })).status, 200)
+    assert.equal((await show('log')).streamOnly, undefined)
   })
 
   it('refuses an update that changes an immutable option or is invalid, and applies none of its changes', async () => {

@@ -57,6 +57,11 @@ export const queuesCommand = defineCommand({
         ...TEXT,
         describe: 'age at which messages expire, such as 7d; --no-max-age-ms removes the limit',
       })
+      .option('stream-only', {
+        type: 'boolean',
+        describe:
+          'make the queue a log, which has no consumers and drops its oldest messages at its limit; --no-stream-only reverts that',
+      })
       .option('inflight-max', { ...TEXT, describe: 'maximum unacknowledged messages per consumer' })
       .option('ack-timeout-ms', { ...TEXT, describe: 'acknowledgement timeout, such as 30s' })
       .option('attempts-max', { ...TEXT, describe: 'attempts before a message is dead-lettered' })
@@ -85,7 +90,8 @@ export const queuesCommand = defineCommand({
       })
       .option('force', {
         type: 'boolean',
-        describe: 'let an update lower --max-bytes even if stored messages will be dropped',
+        describe:
+          'let an update lower --max-bytes even if stored messages will be dropped, or set --stream-only on a queue with consumers',
       }),
   handler: async argv => {
     const client = adminClient(argv)
@@ -166,6 +172,7 @@ function optionsOf(
     filters: (argv['filter'] as unknown[] | undefined)?.filter(filter => filter !== false),
     maxBytes: number('max-bytes', 'bytes'),
     maxAgeMs: number('max-age-ms', 'milliseconds'),
+    streamOnly: argv['stream-only'],
     inflightMax: number('inflight-max'),
     ackTimeoutMs: number('ack-timeout-ms', 'milliseconds'),
     attemptsMax: number('attempts-max'),

@@ -43,6 +43,10 @@ const REFUSALS = {
     'QUEUE_BUSY',
     'an earlier resize is not complete: the old partitions are not empty, or an offline node may have messages for them; wait until `grapevine queues show` lists only the new partitions',
   ],
+  consumed: [
+    'QUEUE_HAS_CONSUMERS',
+    'the queue has consumers, and streamOnly would drop messages that they have yet to get; stop them, or use --force ("force": true)',
+  ],
   connector: [
     'CONNECTOR_CONFLICT',
     'this queue is the backlog of a connector; use grapevine connectors apply or delete',
@@ -109,6 +113,10 @@ export function addQueueRoutes(api: AdminApi, { source, queues }: NodePorts): vo
         const advice =
           'try again later, or use --force ("force": true) to drop the oldest messages that do not fit'
         if (overflow !== undefined) refuse('QUEUE_TOO_LARGE', `${overflow}; ${advice}`)
+      }
+      if (changes.streamOnly === true && declaration.streamOnly !== true && force !== true) {
+        const consumers = (await statusOf(name, ask))?.consumers ?? []
+        if (consumers.some(({ isReader }) => !isReader)) fail('consumed')
       }
       const outcome = await queues.update(name, changes)
       if (typeof outcome !== 'string') refuse(UPDATE_REFUSALS[outcome.refusal], outcome.message)

@@ -8,6 +8,7 @@ import type {
   QueueMessage,
 } from '../../../core/ports/queues.ts'
 import { CauseTally } from '../../../core/queues/cause-tally.ts'
+import { isDefaultDeadLetters } from '../../../core/queues/dead-letter-queue.ts'
 import { partsOf, sumCounters } from '../../../core/queues/queue-partitions.ts'
 import { totals } from '../../schemas/admin/common-schemas.ts'
 import type { CausesView, QueueLookView, QueuesHereView, QueueView } from '../../schemas/admin/queues.ts'
@@ -112,7 +113,8 @@ export function viewOf(
     ackTopics,
     partitions,
     ...(declaration.maxBytes === undefined && { sharesDisk: true }),
-    ...(declaration.usage && { usage: declaration.usage }),
+    ...(declaration.streamOnly === true && { streamOnly: true }),
+    ...(isDefaultDeadLetters(declaration) && { usage: 'dead-letters' }),
     ...(declaration.connector && { isConnector: true }),
     status: status === undefined ? null : { ...status, isRouted: status.isRouted && hasAllPartitions },
   }

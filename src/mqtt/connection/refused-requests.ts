@@ -25,7 +25,7 @@ const queueRefusals: typeof subscriptionRefusals = {
   [reason.notAuthorized]: UNREADABLE,
   [reason.topicFilterInvalid]: 'there is no such queue, or it has no such filter',
   [reason.implementationSpecificError]:
-    'queue subscriptions require QoS 1 or 2 without No Local, and MQTT 5 if the queue has ackTopics',
+    'queue subscriptions require QoS 1 or 2 without No Local, MQTT 5 if the queue has ackTopics, and $stream/ if it has streamOnly',
 }
 
 export function explainRefusal(filter: string, reasonCode: number): string {

@@ -29,7 +29,6 @@ import { disown } from '../placement/orphan-detection.ts'
 import type { QueueConnections } from '../consumers/queue-connections.ts'
 import type { DefaultDeadLetters } from '../default-dead-letters.ts'
 import type { QueueRecords } from '../queue-records.ts'
-import type { QueueUsage } from '../queue-usage.ts'
 
 const GROUP_PROPERTY = 'consumer-group'
 
@@ -37,7 +36,6 @@ interface ClientQueuesPorts {
   readonly declarations: QueueRecords
   readonly connector: QueueConnections
   readonly deadLetters: Pick<DefaultDeadLetters, 'storeRefused'>
-  readonly usage: Pick<QueueUsage, 'note'>
   /** The current epoch of the coordination store. */
   readonly epoch: () => number
   readonly sessionOf: (clientId: ClientId) => Session | undefined
@@ -104,8 +102,10 @@ export class ClientQueues implements QueuePort {
     if (isClosedToClients(queue)) return reason.notAuthorized
     if (wanted.filter !== undefined && !queue.filters.includes(wanted.filter))
       return reason.topicFilterInvalid
+    const isConsumer = wanted.sinceMs === undefined
+    if (isConsumer && queue.streamOnly === true) return reason.implementationSpecificError
     // An MQTT 3.1.1 message cannot carry the id needed to acknowledge it by topic.
-    const cannotAcknowledge = queue.ackTopics === true && wanted.sinceMs === undefined && version < 5
+    const cannotAcknowledge = queue.ackTopics === true && isConsumer && version < 5
     if (qos === 0 || nl || cannotAcknowledge) return reason.implementationSpecificError
     if (!session.mayRead(aclTopicOf(queue.name))) return reason.notAuthorized
     return session.subscriptions.get(topic) !== undefined || session.subscriptions.hasRoomFor(topic)
@@ -145,7 +145,7 @@ export class ClientQueues implements QueuePort {
   }
 
   subscriptionsChanged(clientId: ClientId): void {
-    const { connector, usage, sessionOf } = this.#ports
+    const { connector, sessionOf } = this.#ports
     const session = sessionOf(clientId)
     const client = session?.client
     const active = this.#active.get(clientId) ?? new Map<string, ClientConsumer>()
@@ -165,7 +165,6 @@ export class ClientQueues implements QueuePort {
         const filter = parseQueueFilter(text)
         if (filter === undefined || active.has(text) || !session.mayRead(aclTopicOf(filter.name))) continue
         active.set(text, new ClientConsumer(session, client, filter, subscriptionIdentifiers, connector))
-        usage.note(filter.name, filter.sinceMs === undefined ? 'consumed' : 'streamed')
       }
     }
     if (active.size > 0) this.#active.set(clientId, active)

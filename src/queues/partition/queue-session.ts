@@ -178,9 +178,9 @@ export class QueueSession extends Session {
 
   /** True if the queue drops its oldest messages at its limit, instead of refusing its publishers. */
   get #isTrimmed(): boolean {
-    const { usage, connector } = this.#declaration() ?? {}
+    const { streamOnly, usage, connector } = this.#declaration() ?? {}
     if (isDelay(connector)) return false
-    return !this.sharesDisk || usage === 'streamed' || usage === 'dead-letters'
+    return !this.sharesDisk || streamOnly === true || usage === 'dead-letters'
   }
 
   /** See `LocalDelivery.refusesPublishers`. */
@@ -264,7 +264,7 @@ export class QueueSession extends Session {
   override discard(reason: DiscardReason, publication: Publication | undefined, wasSent?: boolean): void {
     if (reason === 'expired') this.#expiredCount++
     if (reason === 'full') this.droppedCount++
-    const isLog = reason === 'full' && this.#declaration()?.usage === 'streamed'
+    const isLog = reason === 'full' && this.#declaration()?.streamOnly === true
     super.discard(isLog ? 'trimmed' : reason, publication, wasSent)
   }
 
@@ -293,8 +293,8 @@ export class QueueSession extends Session {
   }
 
   /**
-   * True if the message fits, is a resize marker or is for another partition. A consumer group's queue refuses only messages addressed to
-   * that group alone.
+   * True if the message fits, is a resize marker or is for another partition. A stream log makes room for it. A consumer group's queue
+   * refuses only messages addressed to that group alone.
    */
   override hasRoomFor(publication: Publication): boolean {
     if (isResizeMarker(publication) || isDefaultDeadLetters(this.#declaration())) return true
@@ -302,6 +302,7 @@ export class QueueSession extends Session {
     const name = this.#queueName
     if (isGroupName(name) && !publication.topic.startsWith(queuePrefix(name))) return true
     if (this.services.room.isFull) return false
+    if (this.#declaration()?.streamOnly === true) return true
     if (this.sharesDisk) return !this.refusesPublishers
     return isDelay(this.#declaration()?.connector)
       ? !this.#isDelayFull(publication)

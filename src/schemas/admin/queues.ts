@@ -80,11 +80,9 @@ const queueViewSchema = declarationSchema.extend({
       'Set if the queue has no limit of its own. `maxBytes` is then its current share of the responding node’s disk.',
     ),
   usage: z
-    .enum(['consumed', 'streamed', 'dead-letters'])
+    .literal('dead-letters')
     .optional()
-    .describe(
-      '`streamed` if clients have only read the queue as a stream, and `dead-letters` for a default dead-letter queue. Both are trimmed at their share of the disk.',
-    ),
+    .describe('Set for a default dead-letter queue, which is trimmed at its share of the disk.'),
   isConnector: z
     .literal(true)
     .optional()
@@ -197,6 +195,7 @@ export const queueUpdateSchema = z
     filters: queueOptions.filters.unwrap(),
     maxBytes: queueOptions.maxBytes.unwrap().nullable(),
     maxAgeMs: queueOptions.maxAgeMs.unwrap().nullable(),
+    streamOnly: queueOptions.streamOnly.unwrap(),
     inflightMax: queueOptions.inflightMax.unwrap(),
     ackTimeoutMs: queueOptions.ackTimeoutMs.unwrap(),
     attemptsMax: queueOptions.attemptsMax.unwrap(),
@@ -205,7 +204,11 @@ export const queueUpdateSchema = z
     ackTopics: queueOptions.ackTopics.unwrap().describe('Must equal the current value.'),
     ordered: queueOptions.ordered.unwrap().describe('Must equal the current value.'),
     partitions: queueOptions.partitions.unwrap().describe('Must equal the current value.'),
-    force: z.boolean().describe('Lower maxBytes even if stored messages will be dropped.'),
+    force: z
+      .boolean()
+      .describe(
+        'Lower maxBytes even if stored messages will be dropped, or set streamOnly although the queue has consumers.',
+      ),
   })
   .partial()
   .describe('The options to change. Null removes maxBytes, maxAgeMs, deliveriesMax or deadLetters.')

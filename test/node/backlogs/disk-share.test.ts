@@ -53,9 +53,9 @@ describe('backlogs that share the disk', function () {
     return client
   }
 
-  async function publish(count: number, intervalMs = 500): Promise<void> {
+  async function publish(count: number, intervalMs = 500, topic = 'a'): Promise<void> {
     for (let i = 0; i < count; i++) {
-      publisher.publish('a', 1, { isLarge: true })
+      publisher.publish(topic, 1, { isLarge: true })
       await world.clock.advance(intervalMs)
       if (publisher.outstanding > 0) pausedMs += intervalMs
     }
@@ -199,46 +199,46 @@ describe('backlogs that share the disk', function () {
       assert.ok(acknowledged().every(sequence => consumed.has(sequence)))
     })
 
-    it('is trimmed, and refuses nobody, if it has only been read as a stream', async () => {
-      await startQueue()
-      await read('first', '$stream/q')
-      await publish(60)
-      assert.deepEqual([acknowledged().length, pausedMs, findings(ownerOfQueue())], [60, 0, []])
-      assert.deepEqual(await read('second', '$stream/q'), acknowledged().slice(-25))
+    for (const name of ['q', 'q@billing'])
+      it(`keeps every message for the first consumer of ${name}, although it was read as a stream`, async () => {
+        await start({ queues: [{ ...QUEUE, name }] })
+        await read('inspector', `$stream/${name}`)
+        await publish(60)
+        assert.deepEqual(await read('consumer', `$queue/${name}`), acknowledged())
+        assert.ok(refusedCount() > 0)
+      })
+
+    for (const topic of ['a', '$queue/q/a'])
+      it(`is trimmed with streamOnly, and refuses no publisher to ${topic}, even before its first reader`, async () => {
+        await startQueue({ streamOnly: true })
+        await publish(60, 500, topic)
+        assert.deepEqual([acknowledged().length, pausedMs, findings(ownerOfQueue())], [60, 0, []])
+        assert.deepEqual(await read('reader', '$stream/q'), acknowledged().slice(-25))
+      })
+
+    it('refuses no direct publisher at its maxBytes with streamOnly', async () => {
+      await startQueue({ streamOnly: true, maxBytes: 10_000 })
+      await publish(10, 500, '$queue/q/a')
+      assert.deepEqual(await read('reader', '$stream/q'), [8, 9, 10])
     })
 
-    for (const isReadFirst of [false, true])
-      it(`is not trimmed if it ${isReadFirst ? 'becomes' : 'is'} a dead-letter queue, and is inspected as a stream`, async () => {
-        await startQueue()
-        if (isReadFirst) await read('inspector', '$stream/q')
-        void broker('node-0').features.queues.declare({
-          ...QUEUE,
-          name: 'jobs',
-          filters: [],
-          deadLetters: 'q',
-        })
-        await world.clock.advance(1000)
-        await read('inspector', '$stream/q')
-        await publish(60)
-        assert.deepEqual(await read('consumer', '$queue/q'), acknowledged())
-      })
-
-    for (const options of [{ deadLetters: 'dead' }, { ackTopics: true }])
-      it(`is not trimmed for a stream reader before its first consumer if it has ${Object.keys(options).join()}`, async () => {
-        await startQueue(options)
-        await read('inspector', '$stream/q')
-        await publish(40)
-        assert.ok(refusedCount() > 0)
-        assert.deepEqual(await read('later', '$stream/q'), acknowledged())
-      })
-
-    it('is not trimmed for a stream reader once it has had a consumer', async () => {
+    it('accepts publishers again when an update makes it streamOnly at its share', async () => {
       await startQueue()
-      await read('consumer', '$queue/q')
-      await read('reader', '$stream/q')
-      await publish(60)
-      assert.ok(refusedCount() > 0)
-      assert.deepEqual(await read('later', '$queue/q'), acknowledged())
+      await publish(50)
+      const refusedBefore = refusedCount()
+      assert.ok(refusedBefore > 0)
+      void broker('node-0').features.queues.update('q', { streamOnly: true })
+      await world.clock.advance(3000)
+      await publish(30)
+      assert.equal(refusedCount(), refusedBefore)
+      assert.deepEqual(await read('reader', '$stream/q'), acknowledged().slice(30))
+    })
+
+    it('lets no consumer remove messages with streamOnly', async () => {
+      await startQueue({ streamOnly: true })
+      await publish(3)
+      assert.deepEqual(await read('consumer', '$queue/q'), [])
+      assert.deepEqual(await read('reader', '$stream/q'), [1, 2, 3])
     })
 
     it('drops its oldest messages at a limit that the operator has set', async () => {
