@@ -1,5 +1,5 @@
 /** Durable queues on one node: the declarations, the queues that it owns, and connections to queues on other nodes. */
-import { DefaultDeadLetters } from './default-dead-letters.ts'
+import { DeadLetterStore } from './dead-letter-store.ts'
 import { QueueRecords, type NewQueue } from './queue-records.ts'
 import type { Coordinator } from '../../coordination/coordinator.ts'
 import type { CoordinationContext } from '../../coordination/coordination-context.ts'
@@ -80,7 +80,7 @@ export class BrokerQueues implements QueueControl, Feature {
   /** Connects consumers inside this process to queues on any node. */
   readonly connector: QueueConnections
   readonly clients: ClientQueues
-  readonly deadLetters: DefaultDeadLetters
+  readonly deadLetters: DeadLetterStore
   /** Configured queues that `start` does not create, because they were deleted and this node's file is outdated (PROTOCOL 22.3). */
   readonly superseded = new Set<string>()
   /** Called when a partition opens here or is updated, and without a dispatcher when it closes other than by `stop`. */
@@ -142,7 +142,7 @@ export class BrokerQueues implements QueueControl, Feature {
       partsOf: name => this.records.partsOf(name),
       mayMissResize: () => this.records.isReloading || !coordinator.mayAcknowledge(),
     })
-    this.deadLetters = new DefaultDeadLetters({
+    this.deadLetters = new DeadLetterStore({
       ...ports,
       records: this.records,
       declare: queue => this.#declare(queue).finally(() => this.#changed()),
@@ -204,7 +204,7 @@ export class BrokerQueues implements QueueControl, Feature {
       },
       isRetired: id => coordinator.knownNodes.isRetired(id) && !this.#ports.transport.isUp(id),
       publish: this.#publish,
-      storeDeadLetter: letter => this.deadLetters.store(letter),
+      storeDeadLetter: (letter, kind) => this.deadLetters.store(letter, kind),
       isRouted: name => this.isRouted(name),
       isMember: incarnation => coordinator.members.some(member => member.incarnation === incarnation),
       whenFlushed: done => {

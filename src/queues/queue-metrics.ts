@@ -27,7 +27,7 @@ export function queueMetrics(
     ),
     now(
       'messages_parked',
-      'Dead letters held back because the dead-letter queue is full or not declared.',
+      'Dead letters held back because the dead-letter queue is full or unavailable.',
       ({ parked }) => parked,
     ),
     now(

@@ -42,8 +42,8 @@ describe('a message of a durable queue', function () {
     assert.equal(got.length, 2)
   })
 
-  it('waits in its own queue (parked) instead of being dead-lettered while the dead-letter queue is full or undeclared', async () => {
-    assert.deepEqual(await play('no room for dead letters'), { parked: [1, 1, 0], letters: 1 })
+  it('waits in its own queue (parked) instead of being dead-lettered while the dead-letter queue is full', async () => {
+    assert.deepEqual(await play('no room for dead letters'), { parked: [1, 0], letters: 1 })
   })
 
   it('is not counted as done if it was dropped while a consumer held it', async () => {

@@ -27,7 +27,7 @@ import { handleTopicAck, isClosedToClients } from './queue-publish.ts'
 import { QueueSession } from '../partition/queue-session.ts'
 import { disown } from '../placement/orphan-detection.ts'
 import type { QueueConnections } from '../consumers/queue-connections.ts'
-import type { DefaultDeadLetters } from '../default-dead-letters.ts'
+import type { DeadLetterStore } from '../dead-letter-store.ts'
 import type { QueueRecords } from '../queue-records.ts'
 
 const GROUP_PROPERTY = 'consumer-group'
@@ -35,7 +35,7 @@ const GROUP_PROPERTY = 'consumer-group'
 interface ClientQueuesPorts {
   readonly declarations: QueueRecords
   readonly connector: QueueConnections
-  readonly deadLetters: Pick<DefaultDeadLetters, 'storeRefused'>
+  readonly deadLetters: Pick<DeadLetterStore, 'storeRefused'>
   /** The current epoch of the coordination store. */
   readonly epoch: () => number
   readonly sessionOf: (clientId: ClientId) => Session | undefined

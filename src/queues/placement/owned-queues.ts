@@ -41,8 +41,8 @@ const SUBSCRIPTION_OPTIONS = {
 export interface OwnedQueuesPorts extends OrphanedPartitionsPorts {
   readonly services: Pick<MqttServices, 'ownership' | 'barrier'>
   readonly queues: QueueRecords
-  /** Like `publish`, for a default dead-letter queue, which may not exist yet. */
-  readonly storeDeadLetter: (letter: Publication) => Promise<boolean>
+  /** Like `publish`, for a dead-letter queue, which may not exist yet. */
+  readonly storeDeadLetter: (letter: Publication, kind: 'default' | 'named') => Promise<boolean>
   /** The ready members that support queues. This node is among them only while it is ready. */
   readonly candidates: () => readonly NodeId[]
   /** False if the member lacks a capability or retained index that the partition needs, or is dedicated to an index that it does not need. */
@@ -344,10 +344,9 @@ export class OwnedQueues {
     const queue = { id: from.id, name: queueOfPartition(from.name) }
     const { reason, error } = message
     const isLate = to === queue.name || reason === undefined
-    if (!isLate && from.deadLetters === undefined)
-      return storeDeadLetter(deadLetterOf(message, queue, to, reason, error))
-    if (queues.get(to) === undefined) return false
-    return publish(isLate ? lateMessageOf(message, queue) : deadLetterOf(message, queue, to, reason, error))
+    if (isLate) return queues.get(to) !== undefined && publish(lateMessageOf(message, queue))
+    const kind = from.deadLetters === undefined ? 'default' : 'named'
+    return storeDeadLetter(deadLetterOf(message, queue, to, reason, error), kind)
   }
 
   /**

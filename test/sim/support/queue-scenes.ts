@@ -109,9 +109,6 @@ const scenes = {
     await stage.delete(letters)
     await stage.pass(3)
     parked.push(stage.statusOf(queue)?.parked)
-    await stage.declare({ name: 'letters' })
-    await stage.pass(3)
-    parked.push(stage.statusOf(queue)?.parked)
     return { parked, letters: stage.statusOf(letters)?.messages }
   },
 

@@ -61,14 +61,16 @@ export const updateScenes = {
     return { held }
   },
 
-  /** Each of two queues starts with one rejected message that is held back (parked), because its dead-letter queue does not exist. */
+  /** Each of two queues starts with one rejected message that is held back (parked), because its dead-letter queue is full. */
   async 'the dead-letter queue is replaced or removed'(stage: Stage) {
     await stage.declare({ name: 'dead' })
+    await stage.declare({ name: 'full', maxBytes: 120 })
     const [node] = stage.world.nodes as [SimNode]
     const publisher = await connected(stage, 'p', node)
+    await publish(stage, publisher, '$queue/full/a', 1)
     let reasonCode = 0x80
     for (const name of ['replaced', 'removed']) {
-      await stage.declare({ name, deadLetters: 'missing', attemptsMax: 1, ordered: true })
+      await stage.declare({ name, deadLetters: 'full', attemptsMax: 1, ordered: true })
       stage.client(name, () => ({ ...done, reasonCode }), name).connect(node.nodeId)
       await publish(stage, publisher, `$queue/${name}/a`, 1)
     }

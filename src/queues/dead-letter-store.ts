@@ -1,4 +1,7 @@
-/** Creates a default dead-letter queue (core/queues/dead-letter-queue.ts) when its first message is due. */
+/**
+ * Stores dead letters, and creates a missing dead-letter queue when its first message is due: a default one
+ * (core/queues/dead-letter-queue.ts), or an ordinary queue if the source names it in `deadLetters`.
+ */
 import { newNonce } from '../../coordination/store/store-calls.ts'
 import { pause } from '../../core/backoff.ts'
 import { errorMessage } from '../../core/errors.ts'
@@ -14,28 +17,29 @@ import type { NewQueue, QueueRecords } from './queue-records.ts'
 const POLL_MS = 50
 const POLLS_MAX = 100
 const OPTIONS = {
-  usage: 'dead-letters',
   filters: [],
   inflightMax: 10,
   ackTimeoutMs: 60_000,
   attemptsMax: 5,
 } as const
 
-interface DefaultDeadLettersPorts extends BasePorts {
+type QueueKind = 'default' | 'named'
+
+interface DeadLetterStorePorts extends BasePorts {
   readonly records: Pick<QueueRecords, 'get'>
   readonly declare: (queue: NewQueue) => ReturnType<QueueRecords['declare']>
   readonly isRouted: (name: string) => Promise<boolean>
   readonly publish: (letter: Publication) => Promise<boolean>
 }
 
-export class DefaultDeadLetters {
-  readonly #ports: DefaultDeadLettersPorts
+export class DeadLetterStore {
+  readonly #ports: DeadLetterStorePorts
   /** The queues that this node routes to. An updated or recreated queue has another declaration, and is checked again. */
   readonly #routed = new WeakSet<object>()
   readonly #preparing = new Map<string, Promise<boolean>>()
   readonly #failureLog: ThrottledLog
 
-  constructor(ports: DefaultDeadLettersPorts) {
+  constructor(ports: DeadLetterStorePorts) {
     this.#ports = ports
     this.#failureLog = new ThrottledLog(ports.clock, (error, count) =>
       ports.logger.warn('cannot create a dead-letter queue; rejected messages wait in their source', {
@@ -47,13 +51,13 @@ export class DefaultDeadLetters {
   }
 
   /** Stores a dead letter in the queue that its topic names. Resolves to false if that must be tried again later. */
-  async store(letter: Publication): Promise<boolean> {
+  async store(letter: Publication, kind: QueueKind = 'default'): Promise<boolean> {
     const { records, publish } = this.#ports
     const name = queueOfTopic(letter.topic)
     const queue = records.get(name)
     if (queue !== undefined && this.#routed.has(queue)) return publish(letter)
     const isReady = await this.#preparing.getOrInsertComputed(name, () =>
-      this.#prepare(name).finally(() => this.#preparing.delete(name)),
+      this.#prepare(name, kind).finally(() => this.#preparing.delete(name)),
     )
     return isReady && publish(letter)
   }
@@ -78,10 +82,10 @@ export class DefaultDeadLetters {
     )
   }
 
-  async #prepare(name: string): Promise<boolean> {
+  async #prepare(name: string, kind: QueueKind): Promise<boolean> {
     const { clock, records, isRouted } = this.#ports
     try {
-      if (records.get(name) === undefined) await this.#declare(name)
+      if (records.get(name) === undefined) await this.#declare(name, kind)
     } catch (error) {
       this.#failureLog.note(`${name}: ${errorMessage(error)}`)
       return false
@@ -97,9 +101,13 @@ export class DefaultDeadLetters {
     return false
   }
 
-  async #declare(name: string): Promise<void> {
-    const outcome = await this.#ports.declare({ ...OPTIONS, name })
-    if (outcome === 'full') throw new Error('there are too many dead-letter queues; delete unused ones')
+  async #declare(name: string, kind: QueueKind): Promise<void> {
+    const outcome = await this.#ports.declare({
+      ...OPTIONS,
+      name,
+      ...(kind === 'default' && { usage: 'dead-letters' }),
+    })
+    if (outcome === 'full') throw new Error('there are too many queues; delete unused ones')
     if (outcome === 'declared')
       this.#ports.logger.info('created a dead-letter queue for rejected messages', {
         event: 'queue.dead-letters-created',
