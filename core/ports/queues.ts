@@ -209,6 +209,8 @@ export interface RedriveResult {
 
 /** Admin operations on queues. A rejection with COORDINATION_UNAVAILABLE means that the outcome is unknown. */
 export interface QueueControl {
+  /** False while the node starts, until `declared` is complete. */
+  readonly isLoaded: boolean
   /** All queues of the cluster, sorted by name. */
   declared(): readonly QueueDeclaration[]
   /** The queues and partitions that are open on this node. */

@@ -120,11 +120,12 @@ export const adminErrorCodes = {
     'The backlog may not fit in the new `maxBytes`.',
     'Wait until it shrinks, or force the update, which drops the oldest messages.',
   ],
-  QUEUE_UNKNOWN: [
-    404,
-    'There is no such queue, or its node is unreachable.',
-    'Check `grapevine queues` and `grapevine nodes`.',
+  QUEUE_UNAVAILABLE: [
+    503,
+    'The node is starting and has not loaded the queues and connectors, or the queue’s owner is starting or unreachable.',
+    'Check `grapevine nodes`, then retry.',
   ],
+  QUEUE_UNKNOWN: [404, 'There is no such queue.', 'Check `grapevine queues`.'],
   REBALANCE_REFUSED: [409, 'The member or the target node is not ready.', 'Check `grapevine nodes`.'],
   RULES_CONFLICT: [409, 'The rules have another revision.', 'Review `grapevine rules`, and try again.'],
   RULE_UNKNOWN: [404, 'There is no such rule.', 'Check `grapevine rules`.'],

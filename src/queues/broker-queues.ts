@@ -308,6 +308,10 @@ export class BrokerQueues implements QueueControl, Feature {
     return Math.min(partitionBytesMax(declaration, this.#ports.diskShare), Number.MAX_SAFE_INTEGER)
   }
 
+  get isLoaded(): boolean {
+    return this.records.isKnown
+  }
+
   declared(): readonly QueueDeclaration[] {
     return [...this.records.all()].sort((a, b) => (a.name < b.name ? -1 : 1))
   }

@@ -546,6 +546,7 @@ const emptyQueue: QueueStatus = {
 const connector = { name: 'x', type: 'http', filters: [], partitions: 1, maxBytes: 1024, timeoutMs: 1000 }
 
 const noQueues: QueueControl = {
+  isLoaded: true,
   declared: () => [{ ...connectorQueue(connector), id: 'id' }],
   here: () => [emptyQueue],
   bytesMaxOf: () => connector.maxBytes,

@@ -21,6 +21,7 @@ import type { AdminApi, NodePorts } from '../admin-api.ts'
 import { checkTopic, refuse, refuseIssues } from '../admin-error.ts'
 import type { AskMembers } from '../ask-members.ts'
 import { hasPlaceholder, redactedView, withoutResponseBody, withStoredValues } from './connector-redaction.ts'
+import { loadedQueues } from './queue-routes.ts'
 import { overflowOf } from './queue-views.ts'
 
 const ROUTED_TIMEOUT_MS = 5000
@@ -47,14 +48,15 @@ export async function surveyConnectors(queues: QueueControl, ask: AskMembers): P
 }
 
 export function addConnectorRoutes(api: AdminApi, { queues, connectors }: NodePorts): void {
-  const declared = (): ConnectorDeclaration[] => queues.declared().filter(isConnector)
+  const declared = (): ConnectorDeclaration[] => loadedQueues(queues).filter(isConnector)
   const find = (name: string): ConnectorDeclaration | undefined => declared().find(one => one.name === name)
-  const viewOf = async (name: string, ask: AskMembers) =>
-    (await surveyConnectors(queues, ask)).find(view => view.name === name)
+  const survey = async (ask: AskMembers) =>
+    declared().length === 0 ? [] : await surveyConnectors(queues, ask)
+  const viewOf = async (name: string, ask: AskMembers) => (await survey(ask)).find(view => view.name === name)
 
   api.serve(connectorOps, {
     async list({ redact }, { ask, caller }) {
-      const views = await surveyConnectors(queues, ask)
+      const views = await survey(ask)
       return { connectors: redact === true || caller?.role !== 'operator' ? views.map(redactedView) : views }
     },
     here(_, { caller }) {

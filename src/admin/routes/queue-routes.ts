@@ -1,4 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises'
+import type { QueueControl, QueueDeclaration } from '../../../core/ports/queues.ts'
 import { totals } from '../../schemas/admin/common-schemas.ts'
 import { queueOps, queueUpdateSchema, type QueueView } from '../../schemas/admin/queues.ts'
 import { queueSchema } from '../../schemas/queue-schema.ts'
@@ -36,7 +37,15 @@ const REFUSALS = {
     'TENANT_UNKNOWN',
     'the name before the colon is not a tenant; create it with grapevine tenants set',
   ],
-  unknown: ['QUEUE_UNKNOWN', 'there is no queue of that name, or its owner is unreachable'],
+  loading: [
+    'QUEUE_UNAVAILABLE',
+    'this node is starting, and has not loaded the queues and connectors yet; try again in a few seconds',
+  ],
+  unavailable: [
+    'QUEUE_UNAVAILABLE',
+    'the queue’s owner is starting or unreachable; see grapevine nodes, and try again',
+  ],
+  elsewhere: ['QUEUE_UNKNOWN', 'no partition of a queue of that name is open on this node or worker'],
   undeclared: ['QUEUE_UNKNOWN', 'there is no queue of that name; a consumer group is named QUEUE@GROUP'],
   deleted: ['QUEUE_UNKNOWN', 'the queue was deleted while it was being created'],
   busy: [
@@ -53,13 +62,19 @@ const REFUSALS = {
   ],
 } as const
 
+/** Returns all queues, including those of connectors. Refuses the request while the node would report existing ones as unknown. */
+export function loadedQueues(queues: QueueControl): readonly QueueDeclaration[] {
+  return queues.isLoaded ? queues.declared() : fail('loading')
+}
+
 export function addQueueRoutes(api: AdminApi, { source, queues }: NodePorts): void {
-  const find = (name: string) => queues.declared().find(queue => queue.name === name)
+  const find = (name: string) => loadedQueues(queues).find(queue => queue.name === name)
   /** A change to a connector's backlog would contradict its definition or remove unsent messages. */
   const checkChangeable = (name: string): void => {
     if (find(name)?.connector !== undefined) fail('connector')
   }
   const survey = async (ask: AskMembers) => {
+    if (!queues.isLoaded) fail('loading')
     const members = source
       .clusterStatus()
       .members.flatMap(({ nodeId, isPending }) => (isPending === true ? [] : nodeId))
@@ -71,6 +86,8 @@ export function addQueueRoutes(api: AdminApi, { source, queues }: NodePorts): vo
     return { statuses, unresponsive }
   }
   const statusOf = async (name: string, ask: AskMembers) => (await survey(ask)).statuses.get(name)
+  const failWithoutStatus = (name: string): never =>
+    fail(find(name) === undefined ? 'undeclared' : 'unavailable')
   /**
    * Polls until the queue's owners have applied its latest update and every node routes to the queue, or until `ROUTED_TIMEOUT_MS` passes.
    * Fails with `ifDeleted` if the queue is no longer declared.
@@ -125,15 +142,16 @@ export function addQueueRoutes(api: AdminApi, { source, queues }: NodePorts): vo
     async resize({ name, partitions }, { ask }) {
       checkChangeable(name)
       const outcome = await queues.resize(name, partitions)
-      if (outcome === 'busy' || outcome === 'unknown') fail(outcome)
-      return whenRouted(name, ask, 'unknown')
+      if (outcome === 'busy') fail(outcome)
+      return outcome === 'unknown' ? fail('undeclared') : whenRouted(name, ask, 'undeclared')
     },
     messagesHere: ({ name }, { caller }) => ({
-      messages: shownTo(caller, queues.look(name, PEEK_MAX)?.map(messageViewOf) ?? fail('unknown')),
+      messages: shownTo(caller, queues.look(name, PEEK_MAX)?.map(messageViewOf) ?? fail('elsewhere')),
     }),
     async messages({ name }, { ask, caller }) {
-      const status = (await statusOf(name, ask)) ?? fail('unknown')
+      const status = (await statusOf(name, ask)) ?? failWithoutStatus(name)
       const { views } = await ask(queueOps.messagesHere, { name }, ownersOf(status))
+      if (views.length === 0) fail('unavailable')
       const messages = views.flatMap(view => view.messages).sort((a, b) => a.position - b.position)
       // An owner that runs release 0.7.0 sends payloads to viewers too.
       return { nodeId: status.nodeId, messages: shownTo(caller, messages.slice(0, PEEK_MAX)) }
@@ -143,7 +161,7 @@ export function addQueueRoutes(api: AdminApi, { source, queues }: NodePorts): vo
       return { examined, causes: causesShownTo(caller, causes) }
     },
     async causes({ name }, { ask, caller }) {
-      const status = (await statusOf(name, ask)) ?? fail('unknown')
+      const status = (await statusOf(name, ask)) ?? failWithoutStatus(name)
       const { views } = await ask(queueOps.causesHere, { name }, ownersOf(status))
       const causes = causesShownTo(
         caller,
@@ -177,14 +195,14 @@ export function addQueueRoutes(api: AdminApi, { source, queues }: NodePorts): vo
     },
     async republish({ name }, { ask }) {
       checkChangeable(name)
-      const status = (await statusOf(name, ask)) ?? fail('unknown')
+      const status = (await statusOf(name, ask)) ?? failWithoutStatus(name)
       const published = await queues.republish(name, status.messages)
       return { published, remaining: status.messages - published, ...unreachableOf(name, status) }
     },
     async redrive({ name }, { ask }) {
       checkChangeable(name)
       const { statuses } = await survey(ask)
-      const status = statuses.get(name) ?? fail('unknown')
+      const status = statuses.get(name) ?? failWithoutStatus(name)
       // Redrive only to available queues: a node acknowledges and drops a forwarded message for a queue that it does not hold.
       const available = queues.declared().filter(queue => isComplete(queue, statuses.get(queue.name)))
       const sources = new Set(available.map(queue => queue.name))
@@ -192,7 +210,7 @@ export function addQueueRoutes(api: AdminApi, { source, queues }: NodePorts): vo
     },
     async delete({ name }) {
       checkChangeable(name)
-      return (await queues.delete(name)) ? { deleted: name } : fail('unknown')
+      return (await queues.delete(name)) ? { deleted: name } : fail('undeclared')
     },
   })
 }
