@@ -39,13 +39,16 @@ export function topicNameFault(topic: string, levelsMax: number): TopicFault | u
 export function topicFilterFault(filter: string, levelsMax: number): TopicFault | undefined {
   const fault = commonFault(filter, levelsMax)
   if (fault !== undefined) return fault
-  const levels = filter.split('/')
-  for (let i = 0; i < levels.length; i++) {
-    const level = levels[i] ?? ''
-    if (level.includes('#') && (level !== '#' || i !== levels.length - 1)) return 'misuses a wildcard' // [MQTT-4.7.1-1]
-    if (level.includes('+') && level !== '+') return 'misuses a wildcard' // [MQTT-4.7.1-2]
-  }
+  const hash = filter.indexOf('#')
+  if (hash !== -1 && !(hash === filter.length - 1 && isWholeLevel(filter, hash))) return 'misuses a wildcard' // [MQTT-4.7.1-1]
+  for (let plus = filter.indexOf('+'); plus !== -1; plus = filter.indexOf('+', plus + 1))
+    if (!isWholeLevel(filter, plus)) return 'misuses a wildcard' // [MQTT-4.7.1-2]
   return undefined
+}
+
+/** True if the character at `at` is the only one in its level. */
+function isWholeLevel(filter: string, at: number): boolean {
+  return (at === 0 || filter[at - 1] === '/') && (at === filter.length - 1 || filter[at + 1] === '/')
 }
 
 /**

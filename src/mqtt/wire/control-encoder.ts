@@ -1,5 +1,7 @@
 import { type IConnackPacket, type Packet, generate, writeToStream } from 'mqtt-packet'
+import { varintBytes } from '../../../core/publication.ts'
 import { connectReturnCode, reason } from '../reason-codes.ts'
+import { writeVarint } from './properties.ts'
 import { asBuffer } from './utf8.ts'
 import { packetType, type PacketFault, type ProtocolVersion } from './packet-types.ts'
 
@@ -77,7 +79,7 @@ export function encodeConnack(
 
 /** Returns the size of an MQTT 5 SUBACK or UNSUBACK for this many filters. */
 export function subackBytes(filterCount: number): number {
-  return encodeSuback(5, 1, new Array<number>(filterCount).fill(0)).length
+  return packetBytes(bodyBytes(5, filterCount))
 }
 
 /** `codes` has one reason code per filter, in SUBSCRIBE order [MQTT-3.8.4-6]. */
@@ -86,8 +88,8 @@ export function encodeSuback(
   packetId: number,
   codes: readonly number[],
 ): Uint8Array {
-  const granted = version === 5 ? [...codes] : codes.map(code => (code >= 0x80 ? 0x80 : code))
-  return encode({ cmd: 'suback', messageId: packetId, granted }, version)
+  const granted = version === 5 ? codes : codes.map(code => Math.min(code, reason.unspecifiedError))
+  return encodeReasonCodes(packetType.suback, version, packetId, granted)
 }
 
 export function encodeUnsuback(
@@ -95,7 +97,33 @@ export function encodeUnsuback(
   packetId: number,
   codes: readonly number[],
 ): Uint8Array {
-  return encode({ cmd: 'unsuback', messageId: packetId, granted: version === 5 ? [...codes] : [] }, version)
+  return encodeReasonCodes(packetType.unsuback, version, packetId, version === 5 ? codes : [])
+}
+
+/** Encodes SUBACK or UNSUBACK without properties. mqtt-packet would allocate a buffer for each field. */
+function encodeReasonCodes(
+  type: number,
+  version: ProtocolVersion,
+  packetId: number,
+  codes: readonly number[],
+): Uint8Array {
+  const remainingLength = bodyBytes(version, codes.length)
+  const bytes = new Uint8Array(packetBytes(remainingLength))
+  bytes[0] = type << 4
+  let at = writeVarint(bytes, 1, remainingLength)
+  bytes[at++] = packetId >> 8
+  bytes[at++] = packetId & 0xff
+  if (version === 5) bytes[at++] = 0 // the property length
+  for (const code of codes) bytes[at++] = code
+  return bytes
+}
+
+function bodyBytes(version: ProtocolVersion, codeCount: number): number {
+  return 2 + (version === 5 ? 1 : 0) + codeCount
+}
+
+function packetBytes(remainingLength: number): number {
+  return 1 + varintBytes(remainingLength) + remainingLength
 }
 
 /** Encodes a server DISCONNECT (MQTT 5 only), with the reason string and server reference if they fit in `bytesMax`. */

@@ -136,6 +136,18 @@ export function readVarint(
   return undefined
 }
 
+/** Writes a variable byte integer at `at`, and returns its end offset. */
+export function writeVarint(bytes: Uint8Array, at: number, value: number): number {
+  let rest = value
+  let offset = at
+  while (rest >= 128) {
+    bytes[offset++] = (rest & 0x7f) | 0x80
+    rest >>>= 7
+  }
+  bytes[offset++] = rest
+  return offset
+}
+
 /** The range of a packet's properties, without their length prefix. */
 interface PropertyBlock {
   readonly start: number

@@ -1,6 +1,6 @@
 /**
  * Encodes PUBLISH once per variant (protocol version, QoS and retain flag) and reuses the bytes, except for packets with `PublishExtras`.
- * At QoS 1 and 2, the first subscriber's packet is normally written directly to its output, since most messages have only one subscriber.
+ * The first subscriber's packet is normally written directly to its output, since most messages have only one subscriber.
  *
  * A publication is usually delivered to all its subscribers consecutively, so only the latest publication's variants are
  * cached. Deliveries of a cached packet differ only in the packet identifier and DUP flag, which the caller patches into its own copy.
@@ -10,7 +10,7 @@ import { Buffer } from 'node:buffer'
 import { varintBytes, type Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { packetType, type ProtocolVersion } from './packet-types.ts'
-import { property } from './properties.ts'
+import { property, writeVarint } from './properties.ts'
 
 export interface EncodedPublish {
   readonly bytes: Uint8Array
@@ -159,17 +159,6 @@ export class PublishEncoder {
 
 function secondsLeft(expiresAtMs: number, nowMs: number): number {
   return Math.max(0, Math.ceil((expiresAtMs - nowMs) / 1000))
-}
-
-function writeVarint(bytes: Uint8Array, at: number, value: number): number {
-  let rest = value
-  let offset = at
-  while (rest >= 128) {
-    bytes[offset++] = (rest & 0x7f) | 0x80
-    rest >>>= 7
-  }
-  bytes[offset++] = rest
-  return offset
 }
 
 function propertiesLength({ properties, expiresAtMs }: Publication, extras: PublishExtras): number {
