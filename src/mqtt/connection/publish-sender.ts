@@ -144,11 +144,7 @@ export class PublishSender implements SessionClient {
       const delivery = { qos: 0, retain, subscriptionIdentifiers, position: 0, duplicate: false } as const
       return this.#sendWithSharedPayload(delivery, publication) ? 'sent' : this.#dropTooLarge()
     }
-    const encoded = this.#encode(publication, 0, retain, subscriptionIdentifiers)
-    if (encoded === undefined) return this.#dropTooLarge()
-    const { bytes } = encoded
-    const at = this.connection.outputLength
-    this.connection.reserve(bytes.length).set(bytes, at)
+    if (!this.#append(publication, 0, retain, subscriptionIdentifiers)) return this.#dropTooLarge()
     this.connection.written(false)
     this.#services.stats.payloadBytesSent += publication.payload.length
     return 'sent'
@@ -162,6 +158,20 @@ export class PublishSender implements SessionClient {
   sendAcknowledged(message: QueuedMessage, publication: Publication): boolean {
     if (this.#sharesPayload(publication)) return this.#sendWithSharedPayload(message, publication)
     const { qos, retain, subscriptionIdentifiers } = message
+    if (!this.#append(publication, qos, retain, subscriptionIdentifiers, message)) return false
+    this.connection.written(true)
+    this.#services.stats.payloadBytesSent += publication.payload.length
+    return true
+  }
+
+  /** Appends a PUBLISH to the output. `delivery` is required at QoS ≥ 1. Returns false if it exceeds the client's maximum packet size. */
+  #append(
+    publication: Publication,
+    qos: QoS,
+    retain: boolean,
+    subscriptionIdentifiers: readonly number[],
+    delivery?: Delivery,
+  ): boolean {
     const { version, packetBytesMax } = this.connection
     const { encoder } = this.#services
     const at = this.connection.outputLength
@@ -179,9 +189,7 @@ export class PublishSender implements SessionClient {
       buffer.set(encoded.bytes, at)
       packetIdAt = at + encoded.packetIdOffset
     }
-    patchHeader(buffer, at, packetIdAt, message)
-    this.connection.written(true)
-    this.#services.stats.payloadBytesSent += publication.payload.length
+    if (delivery !== undefined) patchHeader(buffer, at, packetIdAt, delivery)
     return true
   }
 
