@@ -147,7 +147,8 @@ export interface RetainedIndex {
   readonly cachedPayloadBytes: number
   /** Returns the topics in one anti-entropy bucket (retained-buckets.ts) whose messages have a `stamp`. */
   topicsOf(bucket: number, selection?: EntrySelection): readonly string[]
-  cursor(filter: string): RetainedCursor
+  /** With `withCachedPayloads`, a message whose payload `cachePayload` has kept is returned whole. */
+  cursor(filter: string, withCachedPayloads?: boolean): RetainedCursor
   newTopicSet(): TopicSet
   /**
    * Yields the messages that have a `stamp`. The index may change meanwhile; a topic present throughout is yielded exactly once. Each step

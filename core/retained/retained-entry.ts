@@ -41,6 +41,12 @@ export function inJournal(entry: RetainedEntry): RetainedEntry {
   }
 }
 
+/** Inverse of `inJournal`. */
+export function fromJournal(entry: RetainedEntry, payload: Uint8Array): RetainedEntry {
+  const { topic, qos, properties, expiresAtMs, publisher, stamp } = entry
+  return { topic, payload, qos, retain: true, properties, expiresAtMs, publisher, stamp }
+}
+
 /** Returns a copy whose payload is marked as stored on other nodes. */
 export function withoutPayload(entry: RetainedEntry): AbsentEntry {
   const { topic, qos, retain, properties, expiresAtMs, publisher, stamp } = entry

@@ -115,7 +115,9 @@ export class BytesColumn {
 
   copyOf(row: number): Buffer {
     const start = this.startOf(row)
-    return Buffer.from(this.bufferOf(row).subarray(start, start + this.lengthOf(row)))
+    const copy = Buffer.allocUnsafe(this.lengthOf(row))
+    this.bufferOf(row).copy(copy, 0, start, start + copy.length)
+    return copy
   }
 
   #arenaOf(row: number): Arena {

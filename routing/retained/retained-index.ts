@@ -15,7 +15,7 @@ import type {
 import type { Publication, RetainedStamp } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
 import { RETAINED_BUCKETS, retainedBucket, retainedHash } from '../../core/retained/retained-buckets.ts'
-import { isAbsent, payloadBytesOf, withoutPayload } from '../../core/retained/retained-entry.ts'
+import { fromJournal, isAbsent, payloadBytesOf, withoutPayload } from '../../core/retained/retained-entry.ts'
 import { BytesColumn, grown } from './columns.ts'
 import { TopicCursor } from './topic-cursor.ts'
 import { CompactTopicSet } from './topic-set.ts'
@@ -176,8 +176,10 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
     for (const { stamp } of this.#whole.values()) if (stamp !== undefined) visit(stamp.time)
   }
 
-  cursor(filter: string): RetainedCursor {
-    return new TopicCursor(this.#topics, filter, node => this.#at(node))
+  cursor(filter: string, withCachedPayloads = false): RetainedCursor {
+    return new TopicCursor(this.#topics, filter, node =>
+      withCachedPayloads ? this.#withCachedPayload(node) : this.#at(node),
+    )
   }
 
   newTopicSet(): TopicSet {
@@ -233,6 +235,12 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
       whole: undefined,
     }
     return (kind & IN_JOURNAL) === 0 ? withoutPayload(entry) : entry
+  }
+
+  #withCachedPayload(node: number): Publication | undefined {
+    const message = this.#at(node)
+    const isCached = this.#kinds[node] !== 0 && this.#cachedPayloads.lengthOf(node) > 0
+    return isCached ? fromJournal(message as RetainedEntry, this.#cachedPayloads.copyOf(node)) : message
   }
 
   #expiryAt(node: number): number | undefined {

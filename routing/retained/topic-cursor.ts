@@ -1,5 +1,5 @@
 import { NodeBits } from './node-bits.ts'
-import type { FilterLevels } from './topic-names.ts'
+import { filterLevelsOf, type FilterLevels } from './topic-names.ts'
 import { NONE, ROOT, type TopicTable } from './topic-table.ts'
 
 /** Tree nodes that one call of `next` visits at most. */
@@ -24,12 +24,9 @@ export class TopicCursor<Value> {
   #skipped: NodeBits | undefined
 
   constructor(table: TopicTable, filter: string, valueAt: (node: number) => Value) {
-    const levels = filter.split('/')
-    const isOpen = levels.at(-1) === '#'
-    if (isOpen) levels.pop()
     this.#table = table
     this.#valueAt = valueAt
-    this.#filter = { levels: levels.map(level => (level === '+' ? undefined : Buffer.from(level))), isOpen }
+    this.#filter = filterLevelsOf(filter)
   }
 
   get isDone(): boolean {

@@ -2,6 +2,8 @@ import { BytesColumn } from './columns.ts'
 
 const SLASH = 0x2f
 const DOLLAR = 0x24
+const HASH = 0x23
+const PLUS = 0x2b
 
 /** The names of numbered tree nodes. A name is one or more topic levels, joined by slashes. */
 export class TopicNames extends BytesColumn {
@@ -86,6 +88,19 @@ export class TopicNames extends BytesColumn {
 export interface FilterLevels {
   readonly levels: readonly (Buffer | undefined)[]
   readonly isOpen: boolean
+}
+
+export function filterLevelsOf(filter: string): FilterLevels {
+  const bytes = Buffer.from(filter)
+  const levels: (Buffer | undefined)[] = []
+  for (let start = 0; start <= bytes.length;) {
+    const end = levelEnd(bytes, start, bytes.length)
+    const onlyByte = end === start + 1 ? bytes[start] : undefined
+    if (onlyByte === HASH && end === bytes.length) return { levels, isOpen: true }
+    levels.push(onlyByte === PLUS ? undefined : bytes.subarray(start, end))
+    start = end + 1
+  }
+  return { levels, isOpen: false }
 }
 
 export function hashLevel(

@@ -45,6 +45,19 @@ describe('Small retained payloads', () => {
     )
   })
 
+  it('are replayed without looking each topic up again', async () => {
+    const topics = await publishMany('small', 1000, 20)
+    await publishMany('large', 200, 1000)
+    retained.complete = () => assert.fail('a topic was looked up')
+    const client = await harness.connect('reader')
+    await harness.subscribe(client, 'small/#', 0)
+    await harness.clock.advance(100)
+    assert.deepEqual(
+      client.of('publish').map(({ topic, payload, retain }) => [topic, payload.toString().trim(), retain]),
+      topics.map(topic => [topic, topic, true]),
+    )
+  })
+
   it('keep the QoS, properties, expiry and stamp of their message', async () => {
     const properties = Buffer.from([0x03, 0, 1, 0x61])
     const message = retainedMessage('a', 'x', { qos: 2, properties, expiresAtMs: 2 ** 50 })

@@ -86,6 +86,7 @@ export class ReplayHold {
 
   /** Releases all messages, and holds no more for the current replays. `maySend` is false if the connection has closed. */
   end(maySend = true): void {
+    if (this.#replays.size === 0) return // messages are held only behind a replay
     const replays = [...this.#replays.values()]
     this.#replays.clear()
     this.#unfinished.clear()

@@ -349,9 +349,9 @@ export class RetainedMessages implements RetainedReplica {
     return message === undefined || this.#isExpired(message) ? undefined : message
   }
 
-  /** The cursor also returns expired messages that `sweep` has not removed yet. */
-  cursor(filter: string): RetainedCursor {
-    return this.#index.cursor(filter)
+  /** The cursor also returns expired messages that `sweep` has not removed yet. See `RetainedIndex.cursor`. */
+  cursor(filter: string, withCachedPayloads = false): RetainedCursor {
+    return this.#index.cursor(filter, withCachedPayloads)
   }
 
   newTopicSet(): TopicSet {

@@ -36,7 +36,6 @@ const NEWEST: RetainedStamp = { time: Number.MAX_VALUE, origin: 0 }
  */
 export class RetainedReplay {
   readonly subscription: LocalSubscription
-  readonly filterLevels: readonly string[]
   /** True until the subscription's SUBACK is written. */
   isHeld = true
   isClosed = false
@@ -52,6 +51,7 @@ export class RetainedReplay {
   readonly #remote: RemoteCursor | undefined
   /** Set for a No Local subscription: returns true for messages that the client published itself [MQTT-3.8.3-3]. */
   readonly #isOwnMessage: ((message: Publication) => boolean) | undefined
+  #filterLevels: readonly string[] | undefined
   /** An element becomes undefined once it is delivered or dropped. One that lacks its payload is replaced when that arrives. */
   #batch: (Publication | undefined)[] = []
   #next = 0
@@ -76,7 +76,6 @@ export class RetainedReplay {
     onLost: () => void,
   ) {
     this.subscription = subscription
-    this.filterLevels = subscription.filter.split('/')
     this.#session = session
     this.#retained = retained
     this.#resume = resume
@@ -87,8 +86,13 @@ export class RetainedReplay {
         onLost()
       },
     })
-    this.#cursor = this.#remote ?? retained.cursor(subscription.filter)
+    this.#cursor = this.#remote ?? retained.cursor(subscription.filter, true)
     this.#isOwnMessage = subscription.noLocal ? retained.publishedBy(session.clientId) : undefined
+  }
+
+  /** Computed on demand, because most replays end before a live message arrives. */
+  get filterLevels(): readonly string[] {
+    return (this.#filterLevels ??= this.subscription.filter.split('/'))
   }
 
   get isRemote(): boolean {

@@ -11,7 +11,13 @@ import { limits } from '../../../core/limits.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import type { RetainedEntry, RetainedIndex, RetainedJournal } from '../../../core/ports/retained.ts'
 import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
-import { inJournal, isAbsent, isTombstone, withOwnPayload } from '../../../core/retained/retained-entry.ts'
+import {
+  fromJournal,
+  inJournal,
+  isAbsent,
+  isTombstone,
+  withOwnPayload,
+} from '../../../core/retained/retained-entry.ts'
 
 interface StoredPayloadsComponents {
   readonly retainedJournal: Pick<RetainedJournal, 'read'>
@@ -104,8 +110,7 @@ export class StoredPayloads {
   cached(entry: RetainedEntry): RetainedEntry | undefined {
     if (entry.whole !== undefined) return entry.whole
     const payload = this.#components.index.cachedPayloadOf(entry)
-    const { topic, qos, properties, expiresAtMs, publisher, stamp } = entry
-    return payload && { topic, payload, qos, retain: true, properties, expiresAtMs, publisher, stamp }
+    return payload && fromJournal(entry, payload)
   }
 
   /** Evicts the oldest payload if a write cached it. In a large store, it would only slow down every garbage collection. */
