@@ -5,7 +5,8 @@ import { TopicTrie } from './topic-trie.ts'
 export class FilterTable<V extends object> {
   readonly #exact = new Map<string, V>()
   readonly #wildcards: TopicTrie<V>
-  readonly #wildcardFilters = new Set<string>()
+  /** The contents of the trie, so that only a match has to walk it. */
+  readonly #wildcardFilters = new Map<string, V>()
 
   /** `secret` is 32 random bits that seed the trie's hash, so that clients cannot choose colliding filters. */
   constructor(secret: number) {
@@ -18,23 +19,22 @@ export class FilterTable<V extends object> {
 
   /** Returns a snapshot of all filters. */
   filters(): readonly string[] {
-    return [...this.#exact.keys(), ...this.#wildcardFilters]
+    return [...this.#exact.keys(), ...this.#wildcardFilters.keys()]
   }
 
-  get wildcardFilters(): ReadonlySet<string> {
+  get wildcardFilters(): ReadonlyMap<string, V> {
     return this.#wildcardFilters
   }
 
   get(filter: string): V | undefined {
     if (this.size === 0) return undefined
-    if (!hasWildcard(filter)) return this.#exact.get(filter)
-    return this.#wildcardFilters.has(filter) ? this.#wildcards.get(filter) : undefined
+    return (hasWildcard(filter) ? this.#wildcardFilters : this.#exact).get(filter)
   }
 
   set(filter: string, value: V): void {
     if (hasWildcard(filter)) {
       this.#wildcards.set(filter, value)
-      this.#wildcardFilters.add(filter)
+      this.#wildcardFilters.set(filter, value)
     } else {
       this.#exact.set(filter, value)
     }

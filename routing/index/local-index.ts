@@ -216,7 +216,7 @@ export class TrieLocalIndex implements LocalIndex {
   }
 
   *wildcardFilters(): Iterable<string> {
-    yield* this.#ordinary.wildcardFilters
+    yield* this.#ordinary.wildcardFilters.keys()
     for (const filter of this.#packed.filters()) if (hasWildcard(filter)) yield filter
   }
 
