@@ -25,12 +25,17 @@ export interface SharedDispatch {
 const SEPARATOR = '\0'
 /** No group name contains this [MQTT-4.8.2-2]. */
 const DIGEST_MARK = '#'
+/** Up to this length a list grows by copying, because `push` would reserve as many slots again. */
+const COPIED_MAX = 16
 const INTERNED_MAX = 256
 const VERBATIM_LENGTH_MAX = 256
 
 export class SharedDispatchLog {
   readonly #journal: Pick<SeenJournal, 'rememberShared'>
-  /** The dispatch records of each publication, keyed by its message id (see `nameOf`). A single record has no array, to save memory. */
+  /**
+   * The dispatch records of each publication, keyed by its message id (see `nameOf`). A group's last record counts. A single record has no
+   * array, to save memory.
+   */
   readonly #shares = new Map<string, SharedDispatch | SharedDispatch[]>()
   /** Recent records by content. Publications that went to the same group and node share one record, to save memory. */
   readonly #interned = new Map<string, SharedDispatch>()
@@ -79,16 +84,16 @@ export class SharedDispatchLog {
 
   /** Returns the publication's records. One that has only a digest is omitted, unless its group is in `known`. */
   of(id: MessageId, known: readonly SharedTarget[]): readonly SharedDispatch[] {
-    return this.#get(nameOf(id)).flatMap(share => {
+    const shares = this.#shares.get(nameOf(id))
+    if (shares === undefined) return []
+    const latest = new Map([shares].flat().map(share => [keyOf(share.target), share]))
+    let byRecordedKey: Map<string, SharedTarget> | undefined
+    return [...latest].flatMap(([key, share]) => {
       if (!share.target.group.startsWith(DIGEST_MARK)) return share
-      const target = known.find(each => isSame(recordedAs(each), share.target))
+      byRecordedKey ??= new Map(known.map(target => [keyOf(recordedAs(target)), target]))
+      const target = byRecordedKey.get(key)
       return target === undefined ? [] : { target, nodeId: share.nodeId }
     })
-  }
-
-  #get(name: string): SharedDispatch[] {
-    const shares = this.#shares.get(name) ?? []
-    return Array.isArray(shares) ? shares : [shares]
   }
 
   #intern({ group, filter }: SharedTarget, nodeId: NodeId): SharedDispatch {
@@ -99,8 +104,11 @@ export class SharedDispatchLog {
   }
 
   #put(name: string, share: SharedDispatch): void {
-    const others = this.#get(name).filter(({ target }) => !isSame(target, share.target))
-    this.#shares.set(name, others.length === 0 ? share : others.concat(share))
+    const earlier = this.#shares.get(name)
+    if (earlier === undefined) this.#shares.set(name, share)
+    else if (!Array.isArray(earlier)) this.#shares.set(name, [earlier, share])
+    else if (earlier.length < COPIED_MAX) this.#shares.set(name, earlier.concat(share))
+    else earlier.push(share)
     evictOldest(this.#shares, limits.seenIdsKeptMax)
   }
 }
@@ -115,8 +123,12 @@ export function digestIfLong(text: string): string | undefined {
 }
 
 function recordedAs(target: SharedTarget): SharedTarget {
-  const digest = digestIfLong(target.group + SEPARATOR + target.filter)
+  const digest = digestIfLong(keyOf(target))
   return digest === undefined ? target : { group: DIGEST_MARK + digest, filter: '' }
+}
+
+function keyOf({ group, filter }: SharedTarget): string {
+  return group + SEPARATOR + filter
 }
 
 function nameOf({ incarnation, number }: MessageId): string {

@@ -4,6 +4,7 @@ import type { MessageId } from '../../core/publication.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { SharedDispatchLog } from '../../routing/forward/shared-dispatch-log.ts'
 import { StoreSeenJournal } from '../../src/storage/store-seen-journal.ts'
+import { countScannedElements } from '../support/scanned-elements.ts'
 import { FaultFreeMesh } from '../support/simulated/fault-free-mesh.ts'
 import { ForwardingNode, publication } from './support/forwarding-node.ts'
 
@@ -63,6 +64,26 @@ describe('SharedDispatchLog', () => {
     const log = restored(keys[0]!)
     assert.deepEqual(log.of(id, [{ ...target, filter: 'u' }, target]), [{ target, nodeId: 'b' }])
     assert.deepEqual(log.restoredMove(movedFrom, target), { target, nodeId: 'b', id })
+  })
+
+  it('keeps the latest node of each group, however many groups a message has', () => {
+    for (const count of [1, 2, 100]) {
+      const log = new SharedDispatchLog({ rememberShared: () => 0 })
+      const targets = Array.from({ length: count }, (_, i) => ({ group: `g${i}`, filter: 't' }))
+      for (const each of targets) log.note(id, each, 'b', false)
+      log.note(id, targets[0]!, 'c', false)
+      const expected = targets.map((each, i) => ({ target: each, nodeId: i === 0 ? 'c' : 'b' }))
+      assert.deepEqual(new Set(log.of(id, targets)), new Set(expected))
+    }
+  })
+
+  it('records and finds the groups of a message in a linear number of steps', () => {
+    const count = 500
+    const targets = Array.from({ length: count }, (_, i) => ({ group: `${i}`.padEnd(300, 'g'), filter: 't' }))
+    const log = new SharedDispatchLog({ rememberShared: () => 0 })
+    const recording = countScannedElements(() => targets.forEach(each => log.note(id, each, 'b', false)))
+    const finding = countScannedElements(() => assert.equal(log.of(id, targets).length, count))
+    assert.ok(recording < 10 * count && finding < 10 * count, `${recording} and ${finding} steps`)
   })
 
   it('reads a record of release 0.6.0, which has the whole name', () => {
