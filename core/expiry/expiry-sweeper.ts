@@ -164,6 +164,13 @@ export class ExpirySweeper<Backlog, Message extends ExpiringMessage> {
     return true
   }
 
+  /** Returns the `Timeline` time before which `isMakingRoom` is false, unless a message is added. */
+  firstExpiryMs(backlog: Backlog): number {
+    const tracked = this.#tracked.get(backlog)
+    if (tracked === undefined) return Infinity
+    return tracked.sweep === undefined ? tracked.index.earliestMs : -Infinity
+  }
+
   #track(backlog: Backlog, index: ExpiryIndex): Tracked<Backlog> {
     const tracked = { backlog, index, sequence: 0, sweep: undefined }
     this.#tracked.set(backlog, tracked)

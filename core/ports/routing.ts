@@ -5,6 +5,7 @@ import type { TraceSource } from './tracing.ts'
 import type { BacklogEntry, Eligibility } from '../shared-members.ts'
 import type { RemoteNodeInterest } from './remote-node-interest.ts'
 import type { StatusOrder } from './retained.ts'
+import type { RoomWatch } from './room-watch.ts'
 
 /** Delivery options for one subscriber: its matching subscription, or the merge of several overlapping ones. */
 export interface LocalMatch {
@@ -72,6 +73,8 @@ export interface LocalDelivery {
    * that it must not refuse, such as one for another partition.
    */
   hasRoomFor(publication: Publication): boolean
+  /** If absent, a shared subscription calls `hasRoomFor` for every message. */
+  watchRoom?(): RoomWatch<LocalDelivery>
   /** True if a delivery at QoS ≥ 1 would stay on this node indefinitely: the client is offline, or this is a durable queue. */
   addsToBacklog?(publication: Publication): boolean
   /** True for a durable queue at its share of the disk, once pausing its publishers has made no room (PROTOCOL 1.17). */

@@ -1,10 +1,13 @@
 import { limits } from '../../core/limits.ts'
 import type { LocalDelivery, LocalSubscription, SharedGroup } from '../../core/ports/routing.ts'
-import { packetBytesOf, type Publication } from '../../core/publication.ts'
+import { packetBytesOf, queuedBytes, type Publication } from '../../core/publication.ts'
 import { eligibility, type BacklogEntry, type Eligibility } from '../../core/shared-members.ts'
+import { FullMembers } from './full-members.ts'
 
 /** A key tries this many of the connected members, so that its choice stays the same while others stall. It then tries only responsive ones. */
 const STABLE_CHOICES = 16
+/** Up to this many members, asking each for its queue space is as cheap as `FullMembers`. */
+const SCANNED_MAX = 16
 
 /**
  * The local members of one shared subscription, sorted by client id. The search for a recipient starts at the
@@ -27,6 +30,8 @@ export class GroupMembers implements SharedGroup {
   /** Numbers of recent messages given to each member, indexed like `#members`. They are reset whenever membership changes. */
   readonly #given: number[] = []
   #givenTotal = 0
+  /** Set by a search that found no member with queue space. */
+  #full: FullMembers | undefined
 
   constructor(group: string, filter: string) {
     this.group = group
@@ -70,6 +75,7 @@ export class GroupMembers implements SharedGroup {
   /** Adds a member or replaces its subscription. Returns true if it is new. */
   put(subscription: LocalSubscription): boolean {
     const { subscriber } = subscription
+    this.#full = undefined
     const known = indexOf(this.#members, subscriber)
     if (known !== -1) {
       this.#members[known] = subscription
@@ -100,6 +106,7 @@ export class GroupMembers implements SharedGroup {
 
   /** Call when the subscriber's client connects, disconnects, stalls or recovers. */
   refresh(subscriber: LocalDelivery): void {
+    this.#full = undefined
     this.#unlist(subscriber)
     const member = this.#members[indexOf(this.#members, subscriber)]
     if (member !== undefined) this.#list(member)
@@ -162,6 +169,9 @@ export class GroupMembers implements SharedGroup {
     const count = this.#members.length
     if (count === 0) return -1
     const first = (ticket ?? this.#turn) % count
+    const needsRoom = publication !== undefined && publication.qos > 0
+    if (needsRoom && this.#full?.lackRoomFor(queuedBytes(publication)) === true)
+      return this.#nextFullIndex(first, among, publication)
     const connected = this.#nextConnected(ticket ?? this.#connectedFrom(first), among, publication, isKeyed)
     if (connected !== undefined) return indexOf(this.#members, connected.subscriber)
     if (among < eligibility.keeping) return -1
@@ -173,8 +183,20 @@ export class GroupMembers implements SharedGroup {
       if (member.subscriber.isUnverified !== true) return index
       if (unverified === -1) unverified = index
     }
-    if (among === eligibility.keeping) return -1
-    if (unverified !== -1) return unverified
+    if (unverified !== -1) return among === eligibility.keeping ? -1 : unverified
+    if (needsRoom && count > SCANNED_MAX) this.#watchFullMembers(publication)
+    return this.#nextFullIndex(first, among, publication)
+  }
+
+  #watchFullMembers(publication: Publication): void {
+    const isMember = (subscriber: LocalDelivery): boolean => indexOf(this.#members, subscriber) !== -1
+    this.#full = FullMembers.watch(this.#members, queuedBytes(publication), isMember)
+  }
+
+  /** Like `#nextIndex`, if no member has queue space. */
+  #nextFullIndex(first: number, among: Eligibility, publication: Publication | undefined): number {
+    if (among < eligibility.suitable) return -1
+    const count = this.#members.length
     let reader = -1
     for (let i = 0; i < count; i++) {
       const index = (first + i) % count

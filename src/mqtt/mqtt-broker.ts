@@ -20,6 +20,7 @@ import { OwnPublications } from './own-publications.ts'
 import { PresenceEvents } from './presence-events.ts'
 import { QueueTrimmer } from './session/queue-trimmer.ts'
 import { sessionBacklogs, type SessionSweeper } from './session/message-expiry.ts'
+import { QueueRoomChanges } from './session/queue-room-changes.ts'
 import { QueueReader } from './session/queue-reader.ts'
 import { OutputScheduler } from './connection/output-scheduler.ts'
 import { FailedPublishes } from './connection/failed-publishes.ts'
@@ -122,6 +123,7 @@ export class MqttBroker {
       presence: this.presence,
       reader: this.#reader,
       sweeper: this.#sweeper,
+      roomChanges: new QueueRoomChanges(shared),
       windows: this.windows,
       overlaps: new OverlappingSubscriptions(options, ports.logger),
       repeats: this.repeats,

@@ -13,6 +13,7 @@ import type { Capacity } from '../../core/ports/capacity.ts'
 import type {
   Forwarder,
   InterestListener,
+  LocalDelivery,
   LocalIndex,
   PublishRouter,
   RouteBarrier,
@@ -25,6 +26,7 @@ import type { BufferPool } from './connection/buffer-pool.ts'
 import type { ConnectMemory } from './connection/connect-memory.ts'
 import type { QueueTrimmer } from './session/queue-trimmer.ts'
 import type { SessionSweeper } from './session/message-expiry.ts'
+import type { QueueRoomChanges } from './session/queue-room-changes.ts'
 import type { QueueReader } from './session/queue-reader.ts'
 import type { OutputScheduler } from './connection/output-scheduler.ts'
 import type { SlowSubscribers } from './session/slow-subscribers.ts'
@@ -102,6 +104,7 @@ export interface MqttServices extends NodeServices {
   readonly ended: ConnectionEndLog
   readonly reader: QueueReader
   readonly sweeper: SessionSweeper
+  readonly roomChanges: QueueRoomChanges<LocalDelivery>
   /** The part of `QueuePort` that is told when a consumer connects, disconnects or changes its subscriptions, or a session is lost. */
   readonly queues?:
     { subscriptionsChanged(clientId: ClientId): void; disown(clientId: ClientId): boolean } | undefined

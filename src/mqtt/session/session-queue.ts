@@ -141,6 +141,22 @@ export abstract class SessionQueue implements Backlog {
     )
   }
 
+  /** Returns an upper limit for the `queuedBytes` that `hasRoomFor` accepts, and calls `onChanged` once when the queue next changes. */
+  protected watchQueue(onChanged: () => void): number {
+    const { options, room, roomChanges, sweeper, timeline } = this.services
+    if (this.attachedClient === undefined && room.isFull) return 0
+    const queue = this.existingQueue
+    if (queue === undefined) return this.bytesMax
+    const expiryMs = sweeper.firstExpiryMs(this)
+    if (expiryMs <= timeline.now()) return Infinity
+    roomChanges.noteExpiry(expiryMs)
+    queue.onChanged = () => {
+      queue.onChanged = undefined
+      onChanged()
+    }
+    return queue.messageCount < options.queueMessagesMax ? this.bytesMax - queue.byteCount : 0
+  }
+
   /** Call for a full queue. True if a message may exceed the limits, because expired ones are about to be removed (PROTOCOL 1.19). */
   protected fitsWithoutExpired(bytes: number): boolean {
     const { sweeper, options } = this.services

@@ -7,6 +7,7 @@ import type { ClientId, FencingToken, Incarnation } from '../../../core/ids.ts'
 import { STAMP_AHEAD_MS_MAX } from '../../../core/hybrid-clock.ts'
 import { limits } from '../../../core/limits.ts'
 import type { Grant, IdentityStamps } from '../../../core/ports/access-policy.ts'
+import type { RoomWatch } from '../../../core/ports/room-watch.ts'
 import type { LocalDelivery, LocalSubscription } from '../../../core/ports/routing.ts'
 import type { SessionRecord, StoredSession, TailMark } from '../../../core/ports/storage/session-journal.ts'
 import { varintBytes } from '../../../core/publication.ts'
@@ -265,6 +266,13 @@ export class Session extends SessionDelivery implements LocalDelivery {
     for (const identifier of subscriptionIdentifiers) extraBytes += 1 + varintBytes(identifier)
     // Further properties can add a byte to each of the packet's two length fields.
     return this.#packetBytesMax - (extraBytes === 0 ? 0 : extraBytes + 2)
+  }
+
+  watchRoom(): RoomWatch<LocalDelivery> {
+    const changes = this.services.roomChanges
+    // A durable queue has rules of its own for `hasRoomFor`.
+    const roomBytes = this.isClient ? this.watchQueue(() => changes.noteChanged(this)) : Infinity
+    return { roomBytes, changes }
   }
 
   get canStoreBacklog(): boolean {

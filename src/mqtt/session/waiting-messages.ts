@@ -56,6 +56,8 @@ export abstract class WaitingMessages {
   /** True while messages are being read from disk; stays true after a read failure. */
   isReading = false
   isOver = false
+  /** Called whenever a message is added or removed. The queue may be in the middle of that change. */
+  onChanged: (() => void) | undefined
 
   constructor(totals: QueueTotals, window: number) {
     this.#totals = totals
@@ -250,8 +252,7 @@ export abstract class WaitingMessages {
     this.#stored = positions
     this.#storedBytes = bytes
     this.#largestStoredBytes = bytes / positions.size
-    this.byteCount += bytes
-    this.#totals.bytes += bytes
+    this.#addBytes(bytes)
     this.#totals.messages += positions.size
     this.skipTo(positions.lastBelow(Infinity) + 1)
   }
@@ -265,8 +266,7 @@ export abstract class WaitingMessages {
     this.#stored = undefined
     this.#storedShared = undefined
     this.#storedBytes = 0
-    this.byteCount -= bytes
-    this.#totals.bytes -= bytes
+    this.#addBytes(-bytes)
     this.#totals.messages -= positions.size
     return { positions, bytes, ids: [], shared }
   }
@@ -448,9 +448,8 @@ export abstract class WaitingMessages {
     const change = sign < 0 && this.storedCount === 0 ? -this.#storedBytes : sign * bytes
     if (this.storedCount === 0) this.#storedShared = undefined
     this.#storedBytes += change
-    this.byteCount += change
     this.#totals.messages += sign
-    this.#totals.bytes += change
+    this.#addBytes(change)
   }
 
   protected count(message: QueuedMessage, sign: 1 | -1): void {
@@ -460,9 +459,13 @@ export abstract class WaitingMessages {
   }
 
   protected countBytes(message: QueuedMessage, sign: 1 | -1): void {
-    const bytes = sign * bytesOf(message)
+    this.#addBytes(sign * bytesOf(message))
+  }
+
+  #addBytes(bytes: number): void {
     this.byteCount += bytes
     this.#totals.bytes += bytes
+    this.onChanged?.()
   }
 
   protected countInflight(bytes: number): void {
