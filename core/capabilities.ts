@@ -37,6 +37,8 @@ export const capabilities = {
   lossHandover: { protocolLevel: 5 },
   /** The member reports and collects the outcomes of traced messages, and traces a client (routing/WIRE.md). */
   tracedOutcomes: { protocolLevel: 5 },
+  /** The member's Bloom filter can be borrowed, and as a relay the member lends those of others (PROTOCOL 8.9). */
+  sharedFilters: { protocolLevel: 5 },
 } satisfies Record<string, Requirement>
 
 export type Capability = keyof typeof capabilities

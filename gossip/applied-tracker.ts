@@ -33,6 +33,7 @@ export class AppliedTracker {
   readonly #clock: Clock
   readonly #stats: InterestStats
   readonly #graceMs: () => number
+  readonly #onAdvanced: () => void
   readonly #applied = new Map<NodeId, number>()
   /** Members whose link is down. */
   readonly #unlinked = new Set<NodeId>()
@@ -47,7 +48,8 @@ export class AppliedTracker {
   #busyAtMs = -Infinity
 
   /** `graceMs` returns how long batching may currently delay the acknowledgement of a healthy member. */
-  constructor(clock: Clock, stats: InterestStats, graceMs: () => number) {
+  constructor(clock: Clock, stats: InterestStats, graceMs: () => number, onAdvanced: () => void) {
+    this.#onAdvanced = onAdvanced
     this.#graceMs = graceMs
     this.#clock = clock
     this.#stats = stats
@@ -118,7 +120,7 @@ export class AppliedTracker {
     const wait: Wait = { level, timeoutMs, done, sequence, timer: undefined, isOver: false }
     if (waits.size >= limits.barrierWaitsMax) return this.#end(wait, false)
     // With no member to wait for, even a change without a sequence number counts as applied.
-    if ((sequence ?? Number.MAX_SAFE_INTEGER) <= this.#appliedBy(level)) return this.#end(wait, true)
+    if ((sequence ?? Number.MAX_SAFE_INTEGER) <= this.appliedBy(level)) return this.#end(wait, true)
     this.noteActivity()
     waits.add(wait)
     if (sequence === undefined) this.#unnumbered.push(wait)
@@ -155,14 +157,14 @@ export class AppliedTracker {
 
   /** Implements `RouteBarrier.isAppliedUpTo`. `unsentSinceMs` is the time of the first change that is in no batch yet, or Infinity. */
   isAppliedUpTo(timeMs: number, level: AppliedLevel, unsentSinceMs: number): boolean {
-    const applied = this.#appliedBy(level)
+    const applied = this.appliedBy(level)
     if (applied === Infinity) return true
     const missing = this.#batches.find(({ sequence }) => sequence > applied)
     return (missing?.changedAtMs ?? unsentSinceMs) > timeMs
   }
 
   #advance(): void {
-    const byAll = this.#appliedBy('all')
+    const byAll = this.appliedBy('all')
     const nowMs = this.#clock.now()
     let measured = 0
     for (const { sequence, changedAtMs } of this.#batches) {
@@ -174,8 +176,9 @@ export class AppliedTracker {
     }
     if (measured > 0) this.#batches = this.#batches.slice(measured)
     this.#endReached(this.#waits.all, byAll)
-    if (this.#waits.settled.size > 0) this.#endReached(this.#waits.settled, this.#appliedBy('settled'))
-    if (this.#waits.quorum.size > 0) this.#endReached(this.#waits.quorum, this.#appliedBy('quorum'))
+    if (this.#waits.settled.size > 0) this.#endReached(this.#waits.settled, this.appliedBy('settled'))
+    if (this.#waits.quorum.size > 0) this.#endReached(this.#waits.quorum, this.appliedBy('quorum'))
+    this.#onAdvanced()
   }
 
   #endReached(waits: ReadonlySet<Wait>, applied: number): void {
@@ -196,7 +199,7 @@ export class AppliedTracker {
   }
 
   /** Returns the highest sequence that enough nodes have applied to satisfy `level`, or -1; Infinity if there is no node to wait for. */
-  #appliedBy(level: AppliedLevel): number {
+  appliedBy(level: AppliedLevel): number {
     if (level === 'settled') {
       let least = Infinity
       for (const [nodeId, sequence] of this.#applied) {

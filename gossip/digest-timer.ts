@@ -3,24 +3,24 @@ import type { Clock, Timer } from '../core/ports/clock.ts'
 /** Consecutive digests to a peer that is up to date, after which the interval is lengthened. */
 const DIGESTS_BEFORE_IDLE = 3
 const IDLE_INTERVAL_FACTOR = 15
+/** The peers' digests are staggered over this many slots per interval, to avoid bursts. */
+const SLOTS = 8
 
 /** Schedules the periodic digests to one peer, less often while that peer is up to date and nothing changes. */
 export class DigestTimer {
   readonly #clock: Clock
   readonly #intervalMs: number
+  /** The delay after `start` or an idle period. */
   readonly #firstDelayMs: number
   readonly #send: () => boolean
   #timer: Timer | undefined
   #upToDateDigests = 0
 
-  /**
-   * `send` sends a digest and returns true if the peer has confirmed everything in it. `firstDelayMs` is the delay after `start` or an
-   * idle period; it should differ between peers, to avoid bursts.
-   */
-  constructor(clock: Clock, intervalMs: number, firstDelayMs: number, send: () => boolean) {
+  /** `send` sends a digest and returns true if the peer has confirmed everything in it. `peerNumber` selects the slot. */
+  constructor(clock: Clock, intervalMs: number, peerNumber: number, send: () => boolean) {
     this.#clock = clock
     this.#intervalMs = intervalMs
-    this.#firstDelayMs = firstDelayMs
+    this.#firstDelayMs = intervalMs * (1 - (peerNumber % SLOTS) / SLOTS)
     this.#send = send
   }
 

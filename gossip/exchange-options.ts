@@ -1,9 +1,12 @@
+import type { NodeId } from '../core/ids.ts'
 import type { TopicHasher } from '../core/interest-hash.ts'
 import type { ClockAndLogger } from '../core/ports/base-ports.ts'
 import type { Gossip } from '../core/ports/gossip.ts'
 import type { InterestRecords } from '../core/ports/interest-records.ts'
 import type { PeerAddress, PeerTransport } from '../core/ports/peer-transport.ts'
 import type { LocalIndex, RemoteIndex } from '../core/ports/routing.ts'
+import type { SharedFilters } from '../core/ports/shared-filters.ts'
+import type { SharedMemory } from '../core/ports/shared-memory.ts'
 import type { InterestStats } from './interest-stats.ts'
 import type { OfflineInterestStore } from './offline-interest-records.ts'
 
@@ -22,8 +25,13 @@ export interface InterestExchangeComponents extends ClockAndLogger {
   /** The filters of this node's clients. */
   readonly local: Pick<LocalIndex, 'filters'>
   readonly remote: Pick<RemoteIndex, 'node' | 'clear'>
-  /** Called when the remote index has the peer's changes up to `sequence`, which may be well before they are acknowledged. */
-  readonly onApplied?: (peer: PeerAddress, sequence: number) => void
+  /** If undefined, this member keeps its own copy of every Bloom filter. `filters` must belong to the index behind `remote`. */
+  readonly shared?: { readonly memory: SharedMemory; readonly filters: SharedFilters } | undefined
+  /**
+   * Called when the remote index has the peer's changes up to `sequence`, which may be well before they are acknowledged. With `sibling`,
+   * it is that worker's index, for which this member acknowledges them.
+   */
+  readonly onApplied?: (peer: PeerAddress, sequence: number, sibling?: NodeId) => void
 }
 
 /** The dependencies that the parts of an `InterestExchange` share. */

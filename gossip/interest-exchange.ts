@@ -11,7 +11,7 @@ import type {
 import type { FeedLoad } from '../core/ports/subscription-mode.ts'
 import { AppliedReports } from './applied-reports.ts'
 import { AppliedTracker } from './applied-tracker.ts'
-import { decodeDelta, type InterestDelta } from './wire/delta-codec.ts'
+import type { InterestDelta } from './wire/delta-codec.ts'
 import { DeltaBacklog } from './deltas/delta-backlog.ts'
 import { DeltaSender } from './deltas/delta-spreader.ts'
 import { DigestTimer } from './digest-timer.ts'
@@ -22,10 +22,9 @@ import type {
 } from './exchange-options.ts'
 import { OfflineInterest } from './offline-interest.ts'
 import { InterestFeeds } from './feeds/interest-feeds.ts'
-import { FeedForecast } from './feeds/feed-forecast.ts'
 import { recordedBytes } from './feeds/feed-writer.ts'
-import { decodeInterestFrame, encodeApplied, encodeDigest, encodePull } from './wire/interest-frame-codec.ts'
-import type { InterestFrame } from './wire/interest-frame-codec.ts'
+import { encodeApplied, encodeDigest, encodePull } from './wire/interest-frame-codec.ts'
+import { InterestInput, type OtherFrame } from './interest-input.ts'
 import { createInterestStats } from './interest-stats.ts'
 import { LocalInterest } from './local-interest.ts'
 import { MemberInterest } from './member-interest.ts'
@@ -33,17 +32,14 @@ import { groupPatterns } from './wire/pattern-codec.ts'
 import { MachineRelay } from './relay/machine-relay.ts'
 import { RemoteInterest, type DeltaPath } from './remote-interest.ts'
 import { RepairSender } from './repair-sender.ts'
-
-/** Digests are staggered over this many slots per interval, to avoid bursts. */
-const DIGEST_SLOTS = 8
+import { FilterSharing } from './sharing/filter-sharing.ts'
 
 /**
  * Synchronizes the remote index with the other members' subscriptions, and their indexes with this node's (PROTOCOL 8,
  * WIRE.md).
  *
  * Changes travel as numbered deltas, mostly by gossip, which is lossy. Digests, pulls and repairs travel over the links
- * and fix any loss. Only the current incarnations of current members are trusted. A malformed frame, an inconsistent
- * repair or exceeding a rate limit closes the sender's link.
+ * and fix any loss.
  */
 export class InterestExchange implements InterestListener, RouteBarrier {
   readonly stats = createInterestStats()
@@ -52,6 +48,8 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   /** The last interest of offline nodes that may return. */
   readonly offline: OfflineInterest
   readonly relay: MachineRelay
+  /** Undefined without shared memory. */
+  readonly sharing: FilterSharing | undefined
   /**
    * Asked before a member's interest is confirmed. To postpone the confirmation, it returns false, and calls `confirm` later unless the
    * link goes down.
@@ -67,9 +65,8 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   /** Relayed acknowledgements share one write anyway, so they are not delayed. */
   readonly #relayedReports: AppliedReports
   readonly #backlog: DeltaBacklog
-  readonly #forecast: FeedForecast
   readonly #members = new Map<NodeId, MemberInterest>()
-  #byPeerId = new Map<string, MemberInterest>()
+  readonly #input: InterestInput
   /** Incarnations whose link is up, including those not yet known as members. */
   readonly #linked = new Map<NodeId, Incarnation>()
   readonly #listeners: (() => void)[] = []
@@ -88,12 +85,24 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     }
     this.#context = context
     this.#options = options
-    this.#tracker = new AppliedTracker(clock, stats, () => this.#spreader.acknowledgementDelayMsMax)
+    this.#tracker = new AppliedTracker(
+      clock,
+      stats,
+      () => this.#spreader.acknowledgementDelayMsMax,
+      () => this.#local.removeUnhashed(),
+    )
     this.#sender = new RepairSender(transport, clock, stats)
-    const isClusterBusy = (): boolean => this.#spreader.isClusterBusy
-    const onApplied = ({ nodeId }: PeerAddress, sequence: number): void =>
-      this.#onApplied(this.#members.get(nodeId) as MemberInterest, sequence, 'relay')
-    const relay = new MachineRelay({ ...context, isClusterBusy, onApplied }, options.alwaysRelays)
+    const members = this.#members
+    const relay = new MachineRelay(
+      {
+        ...context,
+        isClusterBusy: () => this.#spreader.isClusterBusy,
+        onAcknowledged: ({ nodeId }, sequence) =>
+          this.#onApplied(members.get(nodeId) as MemberInterest, sequence, 'relay'),
+        cover: envelope => this.sharing?.cover(envelope),
+      },
+      options.alwaysRelays,
+    )
     this.relay = relay
     this.#spreader = new DeltaSender({ ...context, relay, members: () => this.#members })
     this.#backlog = new DeltaBacklog(transport, stats)
@@ -101,25 +110,16 @@ export class InterestExchange implements InterestListener, RouteBarrier {
       this.#spreader.acknowledgementDelayMs(this.#local.batchChanges),
     )
     this.#relayedReports = new AppliedReports(clock, () => 0)
-    this.#forecast = new FeedForecast(clock, options.batchIntervalMs)
     this.#local = new LocalInterest(
       {
         local,
         clock,
-        publish: (messages, sequence, changedAtMs) => {
-          const { writesGossip, isEtcdPaused } = this.feeds
-          if (writesGossip || isEtcdPaused)
-            this.#spreader.spread(messages, this.#local.batchChanges, sequence, isEtcdPaused)
-          this.feeds.spread(messages, this.#tracker.isWaitingAlone(this.#spreader.quietMs))
-          this.#tracker.batchSent(sequence, changedAtMs)
-          this.#forecast.add(messages, this.#local.batchChanges, changedAtMs)
-          if (this.feeds.dependsOnEtcd) this.#backlog.add(messages, sequence)
-          this.#reports.sendNow()
-          this.#wakeDigests()
-        },
+        publish: (messages, sequence, changedAtMs) => this.#publish(messages, sequence, changedAtMs),
+        appliedByAll: () => this.#tracker.appliedBy('all'),
         onIdle: () => this.#tracker.numberWaits(this.#local.sequence),
         onNewGeneration: () => {
           this.feeds.onNewGeneration()
+          this.sharing?.onNewGeneration()
           this.#wakeDigests()
           for (const member of this.#members.values()) if (member.isLinkUp) this.#sendDigest(member)
         },
@@ -133,11 +133,13 @@ export class InterestExchange implements InterestListener, RouteBarrier {
       ...context,
       nodeId: () => this.#self?.nodeId,
       local: this.#local,
+      batchIntervalMs: options.batchIntervalMs,
       take: (nodeId, delta) => {
         this.#tracker.noteActivity()
         this.#members.get(nodeId)?.remote.onDelta(delta)
       },
-      indexed: nodeId => this.#members.get(nodeId)?.remote.state,
+      remoteOf: nodeId => members.get(nodeId)?.remote,
+      onComparing: () => this.sharing?.reviewSoon(),
       onPaused: () => this.#members.forEach(member => this.#backlog.resend(member)),
     })
     this.offline = new OfflineInterest({
@@ -145,9 +147,27 @@ export class InterestExchange implements InterestListener, RouteBarrier {
       sender: this.#sender,
       onHeld: () => this.#wakeDigests(),
     })
-    gossip.onMessage((message, from) => this.#onGossip(message, from))
-    transport.onFrame('interest', (from, frame) => this.#onFrame(from, frame, 'link'))
-    relay.onFrame('interest', (from, frame) => this.#onFrame(from, frame, 'relay'))
+    const needsChecksums = (nodeId: NodeId): boolean => this.feeds.needsChecksums(nodeId)
+    this.sharing =
+      components.shared &&
+      new FilterSharing({
+        ...context,
+        ...components.shared,
+        local: this.#local,
+        relay,
+        members,
+        needsChecksums,
+      })
+    this.#input = new InterestInput({
+      ...context,
+      members,
+      isStarted: () => this.#self !== undefined,
+      onDelta: (member, delta, via) => this.#onDelta(member, delta, via),
+      onFrame: (member, frame, via) => this.#onFrame(member, frame, via),
+    })
+    gossip.onMessage((message, from) => this.#input.onGossip(message, from))
+    transport.onFrame('interest', (from, frame) => this.#input.onFrame(from, frame, 'link'))
+    relay.onFrame('interest', (from, frame) => this.#input.onFrame(from, frame, 'relay'))
     transport.addPeerListener({
       onPeerUp: peer => this.#onPeerUp(peer),
       onPeerDown: peer => this.#onPeerDown(peer),
@@ -165,6 +185,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.#self = { nodeId, incarnation }
     this.relay.start(nodeId, incarnation)
     this.#local.start(nodeId, incarnation)
+    this.sharing?.start()
     this.#tracker.numberWaits(this.#local.sequence)
   }
 
@@ -195,6 +216,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   }
 
   whenApplied(level: AppliedLevel, timeoutMs: number, done: (isApplied: boolean) => void): void {
+    this.#countCovered()
     if (this.#local.hasPending) this.#local.scheduleFlush()
     const sequence = this.#local.hasPending ? undefined : this.#local.sequence
     this.#tracker.wait(level, sequence, timeoutMs, done)
@@ -217,13 +239,15 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   setMembers(members: readonly PeerAddress[], isCurrent = true): void {
     this.relay.setMembers(members)
     const wanted = new Map(members.map(member => [member.nodeId, member]))
-    for (const [nodeId, { remote, digests, heardInRegistration }] of this.#members) {
+    for (const [nodeId, member] of this.#members) {
+      const { remote, digests, heardInRegistration } = member
       if (wanted.get(nodeId)?.incarnation === remote.peer.incarnation) continue
       this.#members.delete(nodeId)
       digests.stop()
       this.#sender.cancel(nodeId)
       this.#tracker.memberLeft(nodeId)
       if (!isCurrent || remote.isBehind) remote.markStale()
+      this.sharing?.onLeaving(member)
       const { summary } = remote
       remote.dispose(wanted.has(nodeId))
       if (summary !== undefined && !wanted.has(nodeId))
@@ -235,9 +259,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
       this.#tracker.memberJoined(member.nodeId)
       if (this.#linked.get(member.nodeId) === member.incarnation) this.#onPeerUp(member)
     }
-    this.#byPeerId = new Map(
-      members.map(({ nodeId, peerId }) => [peerId, this.#members.get(nodeId) as MemberInterest]),
-    )
+    this.#input.setMembers(members)
     this.#local.setPeerCount(members.length)
     this.feeds.setMembers(members)
     this.#changed()
@@ -295,7 +317,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
 
   /** Estimates this member's writes in `etcd` mode. */
   feedLoad(): FeedLoad {
-    return this.#forecast.load(this.#local.size)
+    return this.feeds.forecast.load(this.#local.size)
   }
 
   stop(): void {
@@ -306,7 +328,31 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.#tracker.stop()
     this.#reports.stop()
     this.relay.stop()
+    this.sharing?.stop()
     for (const nodeId of this.#members.keys()) this.#sender.cancel(nodeId)
+  }
+
+  #publish(messages: readonly Uint8Array[], lastSequence: number, changedAtMs: number): void {
+    const { writesGossip, isEtcdPaused } = this.feeds
+    const { batchChanges: changes, batchHasPatterns: hasPatterns } = this.#local
+    this.sharing?.onPublished(messages)
+    this.#countCovered()
+    if (writesGossip || isEtcdPaused)
+      this.#spreader.spread({ messages, changes, hasPatterns, lastSequence }, isEtcdPaused)
+    this.feeds.spread(messages, this.#tracker.isWaitingAlone(this.#spreader.quietMs))
+    this.#tracker.batchSent(lastSequence, changedAtMs)
+    this.feeds.forecast.add(messages, changes, changedAtMs)
+    if (this.feeds.dependsOnEtcd) this.#backlog.add(messages, lastSequence)
+    this.#reports.sendNow()
+    this.#wakeDigests()
+  }
+
+  /** Treats the deltas that the relay has covered like received ones. Their origins send digests, so this runs about once per second at least. */
+  #countCovered(): void {
+    const covered = this.sharing?.borrower.takeCovered()
+    if (covered === undefined || covered.deltas === 0) return
+    this.#spreader.countCovered(covered)
+    this.#tracker.noteActivity(this.#spreader.isClusterBusy)
   }
 
   #newMember(peer: PeerAddress, inheritsRoutes: boolean): MemberInterest {
@@ -321,6 +367,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
           const { count } = remote.added
           const confirm = (): boolean => {
             remote.added.confirmed(count)
+            remote.confirmed(sequence)
             if (isRelayed) return this.relay.acknowledge(peer, sequence)
             return transport.send(nodeId, 'interest', encodeApplied(incarnation, sequence))
           }
@@ -328,16 +375,16 @@ export class InterestExchange implements InterestListener, RouteBarrier {
         },
         whenToSendApplied: (send, isRelayed) => (isRelayed ? this.#relayedReports : this.#reports).soon(send),
         onKnownChanged: () => this.#changed(),
-        onApplied: sequence => {
+        onNewSummary: () => this.sharing?.deferred.markAll(),
+        onApplied: (sequence, delta) => {
+          this.sharing?.onApplied(remote, delta)
           this.feeds.onIndexed(nodeId)
           this.#context.onApplied?.(peer, sequence)
         },
       },
       inheritsRoutes,
     )
-    const { digestIntervalMs } = this.#options
-    const firstDelayMs = digestIntervalMs * (1 - (this.#membersMade++ % DIGEST_SLOTS) / DIGEST_SLOTS)
-    const digests = new DigestTimer(clock, digestIntervalMs, firstDelayMs, () => {
+    const digests = new DigestTimer(clock, this.#options.digestIntervalMs, this.#membersMade++, () => {
       this.#sendDigest(member)
       // Peers do not acknowledge the digests of offline nodes.
       return member.isAt(this.#local.sequence) && this.offline.isEmpty
@@ -358,6 +405,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     member.linkUp(this.#local.sequence)
     this.#tracker.linkUp(nodeId)
     this.#sendDigest(member)
+    this.sharing?.reviewSoon()
     if (this.#isStopped) member.digests.stop()
   }
 
@@ -368,29 +416,9 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     member.linkDown()
     this.#tracker.linkDown(nodeId)
     this.offline.linkDown(nodeId)
+    this.sharing?.onLinkDown(member)
     this.#sender.cancel(nodeId)
     this.#changed()
-  }
-
-  /** Handles gossip signed, not merely relayed, by `from`. A signer may announce only its own interest. */
-  #onGossip(message: Uint8Array, from: string): void {
-    const member = this.#byPeerId.get(from)
-    if (member === undefined) {
-      this.stats.ignored++
-      return
-    }
-    const { nodeId, incarnation } = member.remote.peer
-    if (!member.deltas.take(1)) return this.#flooded(nodeId, 'gossip messages')
-    const delta = decodeDelta(message)
-    if (delta?.nodeId !== nodeId) {
-      const what = delta === undefined ? 'malformed gossip' : `gossip that claims to be from ${delta.nodeId}`
-      return this.#rejected(nodeId, what)
-    }
-    if (delta.incarnation !== incarnation) {
-      this.stats.ignored++
-      return
-    }
-    this.#onDelta(member, delta, 'gossip')
   }
 
   #onDelta(member: MemberInterest, delta: InterestDelta, via: DeltaPath): void {
@@ -401,36 +429,11 @@ export class InterestExchange implements InterestListener, RouteBarrier {
       member.remote.onDelta(delta, via)
   }
 
-  #onFrame(from: PeerAddress, bytes: Uint8Array, via: DeltaPath): void {
-    const member = this.#members.get(from.nodeId)
-    if (this.#self === undefined || member?.remote.peer.incarnation !== from.incarnation) {
-      this.stats.ignored++
-      return
-    }
-    if (!member.frames.take(bytes.length)) return this.#flooded(from.nodeId, 'interest frames')
-    const frame = decodeInterestFrame(bytes)
-    const isPull = frame?.type === 'pull' || (frame?.type === 'about' && frame.frame.type === 'pull')
-    if (isPull && !member.pulls.take(1)) return this.#flooded(from.nodeId, 'interest pulls')
-    const fault = frame === undefined ? 'a malformed interest frame' : this.#handle(member, frame, via)
-    if (fault !== undefined) this.#rejected(from.nodeId, fault)
-  }
-
-  #rejected(nodeId: NodeId, what: string): void {
-    this.stats.rejected++
-    this.#context.transport.disconnect(nodeId, `peer sent ${what}`)
-  }
-
-  #flooded(nodeId: NodeId, what: string): void {
-    this.stats.flooded++
-    this.#context.transport.disconnect(nodeId, `peer exceeded the rate limit for ${what}`)
-  }
-
-  #handle(member: MemberInterest, frame: InterestFrame, via: DeltaPath): string | undefined {
-    if (via === 'relay' && frame.type !== 'delta' && frame.type !== 'applied')
-      return 'a frame that must not be relayed'
+  #onFrame(member: MemberInterest, frame: OtherFrame, via: DeltaPath): string | undefined {
     const { remote } = member
     switch (frame.type) {
       case 'digest':
+        this.#countCovered()
         member.heardInRegistration = this.#context.registration?.() ?? member.heardInRegistration
         return remote.onDigest(frame)
       case 'pull':
@@ -446,13 +449,10 @@ export class InterestExchange implements InterestListener, RouteBarrier {
         if (frame.incarnation !== this.#self?.incarnation) return 'an acknowledgement for another incarnation'
         this.#onApplied(member, frame.sequence, via)
         return undefined
-      case 'delta': {
-        const { nodeId, incarnation } = frame.delta
-        if (nodeId !== remote.peer.nodeId || incarnation !== remote.peer.incarnation)
-          return 'a delta of another node or incarnation'
-        this.#onDelta(member, frame.delta, via)
+      case 'offers':
+        if (!member.isSibling) return 'an offer of shared memory from another machine'
+        this.sharing?.onOffers(member, frame.regionId)
         return undefined
-      }
       case 'about':
         return this.offline.onFrame(remote.peer.nodeId, frame.nodeId, frame.frame)
       case 'envelopes':
@@ -463,6 +463,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
 
   #onApplied(member: MemberInterest, sequence: number, via: DeltaPath): void {
     if (via === 'relay' && !member.mayRelay) return
+    if (via === 'relay') this.#spreader.retryDelay.acknowledged(sequence, this.#members.size)
     member.digests.wake()
     if (sequence > this.#local.sequence) {
       // The peer acknowledged a sequence that was never announced. A later digest makes it pull this node's interest again.
@@ -491,6 +492,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   }
 
   #changed(): void {
+    this.sharing?.reviewSoon()
     for (const listener of this.#listeners) listener()
   }
 }

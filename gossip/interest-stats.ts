@@ -2,8 +2,7 @@ import { LatencyHistogram } from '../core/latency-histogram.ts'
 
 /** Bucket upper bounds in seconds for the propagation time. */
 export const PROPAGATION_BOUNDS = [
-  ...[1, 2, 5, 10, 15, 20, 30, 40, 50, 60, 70, 80, 90, 100],
-  ...[120, 150, 200, 300, 500, 1000, 2000, 5000],
+  1, 2, 5, 10, 15, 20, 30, 40, 50, 60, 70, 80, 90, 100, 120, 150, 200, 300, 500, 1000, 2000, 5000,
 ].map(ms => ms / 1000)
 
 /** Cumulative counters of the interest exchange. */
@@ -17,6 +16,8 @@ export function createInterestStats() {
     /** Deltas sent through the relays, counted once per peer, and those of them that had to be repeated over the link. */
     deltasRelayed: 0,
     relayRetries: 0,
+    /** Deltas that this member has acknowledged for a sibling instead of passing them on, counted once per sibling. */
+    deltasCovered: 0,
     /** Well-formed deltas received from current members by gossip or over a link, including duplicates. */
     deltasReceived: 0,
     changesApplied: 0,

@@ -51,6 +51,8 @@ export interface LocalInterestComponents {
   readonly publish: (messages: readonly Uint8Array[], lastSequence: number, changedAtMs: number) => void
   /** Called when a batch interval ends with no change pending, for example because the changes cancelled out. */
   readonly onIdle?: () => void
+  /** Returns the highest sequence that all members have applied. */
+  readonly appliedByAll: () => number
   /** Called after a Bloom filter rebuild, which peers must be notified of. */
   readonly onNewGeneration: () => void
   /** Returns the current minimum time between batches. */
@@ -60,6 +62,8 @@ export interface LocalInterestComponents {
 export class LocalInterest {
   /** Number of changes in the latest batch. */
   batchChanges = 0
+  /** True if the latest batch has changes of patterns. */
+  batchHasPatterns = false
   readonly #components: LocalInterestComponents
   readonly #hasher: TopicHasher
   readonly #patterns: PatternTable
@@ -69,10 +73,11 @@ export class LocalInterest {
   /** Wildcard filters that are announced as text, or will be. All other filters added with `change` go into the Bloom filter. */
   readonly #verbatim = new Set<string>()
   /**
-   * Hashed filters of an evicted summary whose text is about to be announced. Their hashes are removed one batch later, because a peer
-   * applies a batch's hashes before its patterns, and possibly in separate deltas.
+   * Hashed filters of an evicted summary, with the batch that announces their text. Their hashes are removed once all members have
+   * applied that batch, because a member that borrows the Bloom filter can see a removal before earlier patterns.
    */
-  readonly #unhashing = new Set<string>()
+  readonly #unhashing = new Map<string, { sequence?: number }>()
+  #nextBatch: { sequence?: number } = {}
   /** Collects the hashes of the filters added before `load` or `start`; undefined afterwards. */
   #initial: InitialHashes | undefined = new InitialHashes()
   /** The same hashes between `load` and `start`, in case the cluster needs a larger Bloom filter. */
@@ -141,6 +146,11 @@ export class LocalInterest {
     return this.#bloom.checksums
   }
 
+  /** Returns a copy of one segment of the announced Bloom filter. */
+  segment(index: number): Uint32Array {
+    return this.#bloom.segment(index)
+  }
+
   /**
    * Builds the Bloom filter of the filters added so far, yielding to the event loop between slices. If it is called, it must resolve
    * before `start`; if it is not called, `start` does the same work in one turn. Once it has resolved, it may be called again with the
@@ -159,7 +169,7 @@ export class LocalInterest {
     this.#loaded = undefined
     this.#applyPending()
     this.#self = { nodeId, incarnation }
-    this.#removeUnhashed()
+    this.#endBatch()
   }
 
   *#loadInSlices(): Generator<undefined, void> {
@@ -244,15 +254,27 @@ export class LocalInterest {
   /** See `EvictionPorts.unhash`. */
   #unhash(filter: string): boolean {
     if (this.#verbatim.has(filter) || this.#unhashing.has(filter)) return false
-    this.#unhashing.add(filter)
+    this.#unhashing.set(filter, this.#nextBatch)
     this.changePattern('', filter, 1)
     return true
   }
 
   /** Call once the pending patterns have been announced. */
-  #removeUnhashed(): void {
-    for (const filter of this.#unhashing) this.#removeHash(filter)
-    this.#unhashing.clear()
+  #endBatch(): void {
+    this.#nextBatch.sequence = this.sequence
+    this.#nextBatch = {}
+    this.removeUnhashed()
+  }
+
+  /** Call when `appliedByAll` may have increased. */
+  removeUnhashed(): void {
+    if (this.#unhashing.size === 0 || this.#isStopped) return
+    const applied = this.#components.appliedByAll()
+    for (const [filter, { sequence }] of this.#unhashing) {
+      if (sequence === undefined || sequence > applied) return
+      this.#unhashing.delete(filter)
+      this.#removeHash(filter)
+    }
   }
 
   #removeHash(filter: string): void {
@@ -301,10 +323,11 @@ export class LocalInterest {
     this.#flush()
     const summary = this.summary()
     const { checksums } = this.#bloom
-    const isComparable = pull.generation === summary.generation && pull.checksums.length === checksums.length
-    const segments = this.#bloom.segments(
-      [...checksums.keys()].filter(index => !isComparable || pull.checksums[index] !== checksums[index]),
-    )
+    const isSameFilter = pull.generation === summary.generation
+    const isBorrowed = isSameFilter && pull.checksums.length === 0
+    const isComparable = isSameFilter && pull.checksums.length === checksums.length
+    const differs = (index: number): boolean => !isComparable || pull.checksums[index] !== checksums[index]
+    const segments = isBorrowed ? [] : this.#bloom.segments([...checksums.keys()].filter(differs))
     const hasSamePatterns =
       pull.patternCount === summary.patternCount && pull.patternChecksum === summary.patternChecksum
     return { summary, segments, patterns: hasSamePatterns ? undefined : this.#patterns.all() }
@@ -372,16 +395,17 @@ export class LocalInterest {
 
   #flush(): void {
     if (this.#self === undefined) return
-    if (!this.hasPending) return this.#removeUnhashed()
+    if (!this.hasPending) return this.#endBatch()
     const { exact, patterns } = this.#applyPending()
     const firstSequence = this.sequence + 1
     this.batchChanges = exact.count + patterns.length
+    this.batchHasPatterns = patterns.length > 0
     this.sequence += this.batchChanges
     const generation = this.#generation
     const messages = encodeDeltas({ ...this.#self, firstSequence, generation, exact, patterns })
     this.#components.publish(messages, this.sequence, this.#firstPendingMs)
     this.#resizeIfDue()
-    this.#removeUnhashed()
+    this.#endBatch()
   }
 
   #applyPending(): { readonly exact: ExactChanges; readonly patterns: readonly Pattern[] } {

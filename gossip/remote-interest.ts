@@ -5,29 +5,30 @@
  * the interest is unknown, the peer matches every topic (but see `inheritsRoutes`) and deltas are buffered. Losses are detected by a gap
  * or a digest; a repair then fetches the Bloom filter segments that differ, and all patterns if any differs. `onDigest` and `onRepair`
  * return the protocol violation, if any. Invariant: while the interest is known, the index holds what an honest peer announced up to
- * `sequence`, plus the filters that buffered deltas add while a rebuilt Bloom filter is awaited.
+ * `sequence`, plus the filters that buffered deltas add while a rebuilt Bloom filter is awaited. With a `loan`, the machine's relay writes
+ * and verifies the Bloom filter, and may be ahead.
  */
-import { shapeOfSummary } from '../core/filter-shape.ts'
 import { limits } from '../core/limits.ts'
 import { SEGMENT_BITS, SEGMENT_POSITIONS } from '../core/interest-hash.ts'
 import type { Timer } from '../core/ports/clock.ts'
 import type { PeerAddress } from '../core/ports/peer-transport.ts'
 import type { RemoteNodeInterest } from '../core/ports/remote-node-interest.ts'
 import type { RemoteInterestStatus } from '../core/ports/routing.ts'
-import { filterOfOffline } from '../core/shared-members.ts'
 import { steppedTimeout } from '../core/stepped-timeout.ts'
 import { AddedFilters } from './added-filters.ts'
 import { applyExactChanges, type InterestDelta } from './wire/delta-codec.ts'
 import type { FeedState } from './feeds/feed-image.ts'
 import { HeldDeltas } from './deltas/held-deltas.ts'
 import type { InterestPull, InterestSummary, RepairBegin, RepairPart } from './wire/interest-frame-codec.ts'
-import type { Pattern } from './wire/pattern-codec.ts'
-import { checksumChange } from './pattern-table.ts'
-import type { Segment } from './wire/segment-codec.ts'
+import { IncomingRepair } from './incoming-repair.ts'
+import { PeerPatterns } from './peer-patterns.ts'
+import type { FilterLoan } from './sharing/filter-loan.ts'
 import type { ExchangeContext } from './exchange-options.ts'
 
 /** Time to wait for a missing delta before requesting a repair, unless a digest or a buffer overflow triggers one sooner. */
 const GAP_WAIT_MS = 250
+/** The relay covers a missing delta without a notice, so a borrower checks for that at this interval. */
+const COVER_CHECK_MS = 2
 /** Backoff limit: after repeated checksum mismatches, the next pull waits for at most this many further digests. */
 const REPAIR_BACKOFF_DIGESTS_MAX = 64
 
@@ -42,14 +43,8 @@ interface RemoteInterestComponents extends Omit<ExchangeContext, 'onApplied'> {
   readonly whenToSendApplied: (send: () => void, isRelayed: boolean) => void
   readonly onKnownChanged: () => void
   /** Called after a delta or a complete repair has changed `state`. */
-  readonly onApplied: (sequence: number) => void
-}
-
-/** The progress of a repair (the response to a pull) that is being received. */
-interface Incoming {
-  readonly announced: RepairBegin
-  segments: number
-  lastSegment: number
+  readonly onApplied: (sequence: number, delta?: InterestDelta) => void
+  readonly onNewSummary?: () => void
 }
 
 /** Logged when a peer's known interest is found to be outdated or inconsistent. Until the repair ends, the peer matches every topic. */
@@ -60,19 +55,21 @@ export class RemoteInterest {
   readonly added: AddedFilters
   readonly #components: RemoteInterestComponents
   readonly #node: RemoteNodeInterest
+  readonly #patterns: PeerPatterns
   readonly #held = new HeldDeltas()
   isKnown = false
+  /** Set while the index reads the relay's Bloom filter (PROTOCOL 8.9). */
+  loan: FilterLoan | undefined
   #sequence = 0
+  /** The latest sequence that this node has acknowledged since the interest became known, or -1. */
+  #confirmedSequence = -1
   /** Bloom filter generation of the latest repair, even an unfinished one; 0 before the first, or if it failed its checksums. */
   #generation = 0
   #exactCount = 0
-  #patternCount = 0
-  /** Number of patterns that are not subscriptions: offline member counts and wildcard summaries. */
-  #markers = 0
-  #patternChecksum = 0
   #dueTimer: Timer | undefined
   #gapTimer: Timer | undefined
-  #incoming: Incoming | undefined
+  #coverTimer: Timer | undefined
+  #incoming: IncomingRepair | undefined
   /** True from a pull until its repair ends or the link is lost. A link loses no frame, so a pull is never repeated on it. */
   #isPulling = false
   /** Set if `markStale` is called while a pull is outstanding, so that another pull follows the response. */
@@ -107,31 +104,42 @@ export class RemoteInterest {
     this.added = new AddedFilters(components.hasher)
     this.#components = components
     this.#node = components.index.node(peer.nodeId)
+    const { hasher, onNewSummary } = components
+    this.#patterns = new PeerPatterns({ node: this.#node, added: this.added, hasher, onNewSummary })
     this.#hasPreviousFilter = inheritsRoutes
     if (!inheritsRoutes) this.#discardInherited()
   }
 
   /** True if a digest or a buffered delta shows changes that the index lacks. */
   get isBehind(): boolean {
+    this.#skipCovered()
     return this.#isPulling || this.#sequence < this.#announcedSequence || !this.#held.isEmpty
   }
 
+  /** True if the interest is known, and no repair has been requested. */
+  get isSettled(): boolean {
+    return this.isKnown && !this.#isPulling
+  }
+
+  get progress(): Pick<FeedState, 'sequence' | 'generation' | 'exactCount'> {
+    return { sequence: this.#sequence, generation: this.#generation, exactCount: this.#exactCount }
+  }
+
   get status(): RemoteInterestStatus {
+    this.#skipCovered()
     const { nodeId, incarnation } = this.peer
-    const filters = this.#exactCount + this.#patternCount - this.#markers
+    const filters = (this.loan?.exactCount ?? this.#exactCount) + this.#patterns.subscriptionCount
     return { nodeId, incarnation, sequence: this.#sequence, filters, known: this.isKnown }
   }
 
-  /** Counts and checksums of the peer's interest in the index; undefined while it is unknown or being pulled. */
+  /** Counts and checksums of the peer's interest in the index; undefined while it is unknown, being pulled or borrowed. */
   get state(): FeedState | undefined {
-    if (!this.isKnown || this.#isPulling) return undefined
+    if (!this.isSettled || this.loan !== undefined) return undefined
     return {
-      sequence: this.#sequence,
-      generation: this.#generation,
-      exactCount: this.#exactCount,
+      ...this.progress,
       exactChecksum: this.#node.checksum,
-      patternCount: this.#patternCount,
-      patternChecksum: this.#patternChecksum,
+      patternCount: this.#patterns.count,
+      patternChecksum: this.#patterns.checksum,
     }
   }
 
@@ -145,7 +153,10 @@ export class RemoteInterest {
 
   /** Size of the Bloom filter's bitmap, and the number of patterns. */
   get size(): { readonly bloomBytes: number; readonly patterns: number } {
-    return { bloomBytes: this.#node.checksums.length * (SEGMENT_POSITIONS / 8), patterns: this.#patternCount }
+    return {
+      bloomBytes: this.#node.checksums.length * (SEGMENT_POSITIONS / 8),
+      patterns: this.#patterns.count,
+    }
   }
 
   onLinkUp(): void {
@@ -162,6 +173,22 @@ export class RemoteInterest {
     this.#isAnswerStale = false
   }
 
+  onBorrowed(loan: FilterLoan): void {
+    this.loan = loan
+    loan.confirm(this.#confirmedSequence)
+  }
+
+  onLoanEnded(): void {
+    this.#exactCount = (this.loan as FilterLoan).exactCount
+    this.loan = undefined
+  }
+
+  /** Call when this node acknowledges the changes up to `sequence`. */
+  confirmed(sequence: number): void {
+    this.#confirmedSequence = Math.max(this.#confirmedSequence, sequence)
+    this.loan?.confirm(this.#confirmedSequence)
+  }
+
   /** Marks the interest as unknown until a pull sent after this call is answered. */
   markStale(): void {
     this.#discardInherited()
@@ -176,15 +203,17 @@ export class RemoteInterest {
     this.#isDisposed = true
     this.#dueTimer?.cancel()
     this.#gapTimer?.cancel()
+    this.#coverTimer?.cancel()
     if (!hasSuccessor) this.#components.index.clear(this.peer.nodeId)
   }
 
   onDelta(delta: InterestDelta, via?: DeltaPath): void {
+    this.#skipCovered()
     if (this.isKnown && delta.lastSequence <= this.#sequence) {
       if (via === 'link') this.#sendAppliedSoon() // the peer repeats a delta whose acknowledgement it lacks
       return
     }
-    if (this.isKnown && !this.#isPulling && this.#follows(delta)) {
+    if (this.isSettled && this.#follows(delta)) {
       this.#apply(delta, via === 'relay')
       if (!this.#held.isEmpty) this.#applyHeld()
       return
@@ -199,6 +228,7 @@ export class RemoteInterest {
 
   onDigest(digest: InterestSummary): string | undefined {
     if (digest.incarnation !== this.peer.incarnation) return 'a digest of another incarnation'
+    this.#skipCovered()
     // A digest may overtake a delta, so a missing change is overdue only if an earlier digest covered it, or this is the link's first.
     const due = this.#isFirstDigest ? digest.sequence : this.#dueSequence
     const isBehindOnNewLink = this.#isFirstDigest && this.#sequence < due
@@ -206,8 +236,9 @@ export class RemoteInterest {
     this.#announcedSequence = digest.sequence
     this.#expect(digest.sequence)
     // A delta may overtake a digest, so this digest need only include the changes applied here before the previous digest arrived.
+    // A borrower may have skipped far beyond the digests that are waiting in its socket.
     const isAhead = digest.sequence < this.#appliedAtDigest
-    this.#appliedAtDigest = this.#sequence
+    this.#appliedAtDigest = this.loan === undefined ? this.#sequence : 0
     this.#countDigest(digest, due, isAhead)
     // A restarted or promoted node has mostly the same filters as before, so the first pull need only fetch the segments that differ.
     if (this.#hasPreviousFilter && this.#hasSizeOf(digest)) this.#generation = digest.generation
@@ -250,9 +281,13 @@ export class RemoteInterest {
       case 'repair-begin':
         return this.#onRepairBegin(frame)
       case 'segments':
-        return this.#onSegments(frame.segments)
+        return this.#incoming === undefined
+          ? 'segments outside a repair'
+          : this.#incoming.onSegments(frame.segments)
       case 'patterns':
-        return this.#onPatterns(frame.patterns)
+        return this.#incoming === undefined
+          ? 'unexpected patterns'
+          : this.#incoming.onPatterns(frame.patterns)
       case 'repair-end':
         return this.#onRepairEnd()
     }
@@ -264,46 +299,27 @@ export class RemoteInterest {
     if (repair.patternCount > limits.interestPatternsMax) return 'more patterns than the per-node limit'
     const isSameFilter = repair.generation === this.#generation
     if (isSameFilter && !this.#hasSizeOf(repair)) return 'a Bloom filter of the wrong size'
+    if (isSameFilter && this.loan !== undefined && repair.segments > 0)
+      return 'segments of a borrowed Bloom filter'
     if (this.isKnown) this.#repair('its Bloom filter was rebuilt')
-    this.#incoming = { announced: repair, segments: 0, lastSegment: -1 }
+    this.#incoming = new IncomingRepair(repair, {
+      ...this.#components,
+      node: this.#node,
+      patterns: this.#patterns,
+    })
     if (!isSameFilter) {
       this.#generation = repair.generation
       this.#node.begin(repair.bits)
       if (repair.segments !== this.#node.checksums.length) return 'a Bloom filter with missing segments'
     }
-    if (repair.hasPatterns) {
-      this.#node.clearPatterns()
-      this.added.clearPatterns()
-      this.#patternCount = this.#patternChecksum = this.#markers = 0
-    }
-    return undefined
-  }
-
-  #onSegments(segments: readonly Segment[]): string | undefined {
-    const incoming = this.#incoming
-    if (incoming === undefined) return 'segments outside a repair'
-    for (const { index, words } of segments) {
-      if (index <= incoming.lastSegment || index >= this.#node.checksums.length)
-        return 'a segment out of order'
-      if (++incoming.segments > incoming.announced.segments) return 'a repair longer than announced'
-      incoming.lastSegment = index
-      this.#node.writeSegment(index, words)
-      this.#components.stats.segmentsReceived++
-    }
-    return undefined
-  }
-
-  #onPatterns(patterns: readonly Pattern[]): string | undefined {
-    if (this.#incoming?.announced.hasPatterns !== true) return 'unexpected patterns'
-    for (const pattern of patterns) this.#setPattern(pattern)
-    if (this.#patternCount > this.#incoming.announced.patternCount) return 'a repair longer than announced'
+    if (repair.hasPatterns) this.#patterns.clear()
     return undefined
   }
 
   #onRepairEnd(): string | undefined {
     if (this.#incoming === undefined) return 'a repair end without a repair'
-    const { announced, segments } = this.#incoming
-    if (segments !== announced.segments) return 'a repair shorter than announced'
+    const { announced, hasAllSegments } = this.#incoming
+    if (!hasAllSegments) return 'a repair shorter than announced'
     this.#exactCount = announced.exactCount
     if (!this.#agreesWith(announced)) {
       this.#generation = 0
@@ -320,6 +336,7 @@ export class RemoteInterest {
       this.#pull()
       return undefined
     }
+    this.loan?.awaitSequence(this.#sequence)
     this.added.addUnlisted()
     this.#setKnown(true)
     this.#components.onApplied(this.#sequence)
@@ -340,38 +357,39 @@ export class RemoteInterest {
   }
 
   #apply(delta: InterestDelta, isRelayed = false): void {
-    this.#exactCount += applyExactChanges(delta.exact, this.#node)
+    if (this.loan === undefined) this.#exactCount += applyExactChanges(delta.exact, this.#node)
+    else this.loan.add(delta)
     this.added.addHashed(delta.exact)
-    for (const pattern of delta.patterns) this.#setPattern(pattern)
+    for (const pattern of delta.patterns) this.#patterns.set(pattern)
     this.#components.stats.changesApplied += delta.lastSequence - delta.firstSequence + 1
     this.#sequence = delta.lastSequence
-    this.#components.onApplied(this.#sequence)
+    this.#components.onApplied(this.#sequence, delta)
     this.#sendAppliedSoon(isRelayed)
     if (this.#exactCount < 0) {
       this.#exactCount = 0
       this.#repair('more filters were removed than added')
-    } else if (this.#patternCount > limits.interestPatternsMax) {
+    } else if (this.#patterns.count > limits.interestPatternsMax) {
       this.#repair('it exceeds the per-node pattern limit')
     }
   }
 
   /** Routes new subscriptions while a rebuilt Bloom filter is awaited. Hashes fit a filter of any size, and the repair replaces this one. */
-  #addToOldFilter({ exact, patterns }: InterestDelta): void {
+  #addToOldFilter(delta: InterestDelta): void {
     if (!this.isKnown) return
     // The patterns must stay as the pull described them.
-    if (patterns.some(({ members }) => members > 0)) return this.#repair('its Bloom filter was rebuilt')
-    applyExactChanges(exact, { addExact: (low, high) => this.#node.addExact(low, high), removeExact() {} })
+    if (delta.patterns.some(({ members }) => members > 0)) return this.#repair('its Bloom filter was rebuilt')
+    if (this.loan !== undefined) return this.loan.add(delta)
+    applyExactChanges(delta.exact, {
+      addExact: (low, high) => this.#node.addExact(low, high),
+      removeExact() {},
+    })
   }
 
-  #setPattern(pattern: Pattern): void {
-    const { group, filter, members } = pattern
-    const before = this.#node.setPattern(group, filter, members)
-    const more = (members > 0 ? 1 : 0) - (before > 0 ? 1 : 0)
-    this.#patternCount += more
-    this.added.changePattern(group, more)
-    if ((filterOfOffline(filter) ?? shapeOfSummary(group)) !== undefined) this.#markers += more
-    const difference = checksumChange(this.#components.hasher, pattern, before)
-    this.#patternChecksum = (this.#patternChecksum + difference) >>> 0
+  /** Advances past the deltas that the relay has acknowledged for this node instead of passing them on. */
+  #skipCovered(): void {
+    if (this.loan === undefined || !this.isSettled) return
+    this.#sequence = Math.max(this.#sequence, this.loan.coveredSequence)
+    if (!this.#held.isEmpty) this.#applyHeld()
   }
 
   #applyHeld(): void {
@@ -388,11 +406,17 @@ export class RemoteInterest {
   }
 
   #awaitMissing(): void {
-    if (this.#gapTimer !== undefined || !this.isKnown) return
+    if (!this.isKnown) return
+    if (this.loan !== undefined)
+      this.#coverTimer ??= this.#components.clock.schedule(COVER_CHECK_MS, () => {
+        this.#coverTimer = undefined
+        this.#skipCovered()
+      })
+    if (this.#gapTimer !== undefined) return
     this.#components.stats.gaps++
     this.#gapTimer = steppedTimeout(this.#components.clock, GAP_WAIT_MS, () => {
       this.#gapTimer = undefined
-      if (this.isKnown && !this.#isPulling && !this.#held.isEmpty) this.#repair('a delta is missing')
+      if (this.isSettled && !this.#held.isEmpty) this.#repair('a delta is missing')
     })
   }
 
@@ -426,9 +450,10 @@ export class RemoteInterest {
     // If the pull cannot be sent, the next digest triggers a retry.
     this.#isPulling = this.#components.sendPull({
       generation: this.#generation,
-      patternCount: this.#patternCount,
-      patternChecksum: this.#patternChecksum,
-      checksums: this.#generation === 0 ? new Uint32Array(0) : this.#node.checksums,
+      patternCount: this.#patterns.count,
+      patternChecksum: this.#patterns.checksum,
+      checksums:
+        this.#generation === 0 || this.loan !== undefined ? new Uint32Array(0) : this.#node.checksums,
     })
     if (this.#isPulling) for (const delta of this.#held.all) this.#addToOldFilter(delta)
   }
@@ -448,6 +473,8 @@ export class RemoteInterest {
 
   #setKnown(known: boolean): void {
     this.isKnown = known
+    this.#confirmedSequence = -1
+    this.loan?.confirm(-1)
     this.#node.setKnown(known)
     this.#components.onKnownChanged()
   }
@@ -457,11 +484,12 @@ export class RemoteInterest {
   }
 
   #agreesWith(summary: InterestSummary): boolean {
+    const hasSameHashes =
+      this.#exactCount === summary.exactCount && this.#node.checksum === summary.exactChecksum
     return (
-      this.#exactCount === summary.exactCount &&
-      this.#node.checksum === summary.exactChecksum &&
-      this.#patternCount === summary.patternCount &&
-      this.#patternChecksum === summary.patternChecksum
+      (hasSameHashes || this.loan !== undefined) &&
+      this.#patterns.count === summary.patternCount &&
+      this.#patterns.checksum === summary.patternChecksum
     )
   }
 }

@@ -43,6 +43,8 @@ export class MeshRouter implements PublishRouter {
   resizeNumber = 0
   /** Chooses the nodes that get a retained message at once. If undefined, all members do. */
   retained: Pick<BatchSender, 'distribute'> | undefined
+  /** Called before a retained message is matched against the other nodes' interest. */
+  beforeRetained: (topic: string) => void = () => undefined
   readonly self: NodeId
   readonly moves: SharedMovePlanner
   readonly local: LocalRouter
@@ -171,6 +173,7 @@ export class MeshRouter implements PublishRouter {
       const { appended } = this.local.journal
       if (appended > before || matchCount === DUPLICATE) acceptance.requireCommitted(appended)
     }
+    if (publication.stamp !== undefined) this.beforeRetained(publication.topic)
     const interested = this.interestedIn(publication)
     const isHere = matchCount > 0
     if (interested.length === 0) this.stats[isHere ? 'here' : 'nowhere']++
@@ -203,8 +206,9 @@ export class MeshRouter implements PublishRouter {
       const { appended } = this.local.journal
       if (appended > before || isDuplicate) acceptance.requireCommitted(appended)
     }
-    const nodes = this.interestedIn(publication)
     const isStoredAgain = isFromElsewhere && publication.stamp !== undefined
+    if (isStoredAgain) this.beforeRetained(publication.topic)
+    const nodes = this.interestedIn(publication)
     for (const nodeId of isStoredAgain ? this.#retainingNodes(publication as RetainedEntry, nodes) : nodes)
       this.#forwarder.forward(nodeId, publication, acceptance)
     this.#groups.repeat(publication, nodes, acceptance)

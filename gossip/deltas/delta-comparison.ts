@@ -62,7 +62,7 @@ export class DeltaComparison {
   }
 
   #settle(): void {
-    if (this.#target === undefined || this.#components.indexed() === undefined) return
+    if (this.#target === undefined || !this.#components.isKnown()) return
     // A delta that never arrives is not a difference: either feed may lose one, and digests repair the loss.
     if (this.#trialSequence >= this.#target || this.#elapsedMs >= STALE_MS) this.#conclude(undefined)
   }

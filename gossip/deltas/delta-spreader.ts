@@ -1,18 +1,21 @@
 /**
  * Sends this node's deltas to its peers: by gossip while changes are rare, and over each peer's link when the cluster
- * sends many deltas or is congested, or this node has sustained churn. Siblings (see `areSiblings`) always receive them over the link.
+ * sends many deltas or is congested, or this node has sustained churn. Siblings (see `areSiblings`) always receive them over a link.
  *
  * Sending over the links is called streaming. While the cluster sends too many deltas for gossip, the batch interval grows with
- * its size, and a large cluster uses its relays instead. A late delta is then repeated on another path; digests detect any other loss.
+ * its size, and a large cluster uses its relays instead. A delta without patterns is streamed only to the relay of a machine whose
+ * workers share their Bloom filters. A late delta is then repeated on another path; digests detect any other loss.
  */
 import { limits } from '../../core/limits.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { InterestDelta } from '../wire/delta-codec.ts'
 import { encodeStreamedDelta } from '../wire/interest-frame-codec.ts'
 import type { MemberInterest } from '../member-interest.ts'
-import { RELAY_RETRY_MS, type MachineRelay } from '../relay/machine-relay.ts'
+import type { MachineRelay } from '../relay/machine-relay.ts'
+import type { CoveredCounts } from '../sharing/filter-borrower.ts'
 import { CongestionDetector } from './congestion-detector.ts'
 import { LateDeltas } from './late-deltas.ts'
+import { RetryDelay } from './retry-delay.ts'
 import type { ExchangeContext } from '../exchange-options.ts'
 
 /** Minimum batch interval per peer while the cluster sends too many deltas for gossip. It limits a node's frames per second. */
@@ -72,9 +75,18 @@ function idOf({ remote }: MemberInterest): NodeId {
   return remote.peer.nodeId
 }
 
+/** Deltas that are sent together. */
+export interface DeltaBatch {
+  readonly messages: readonly Uint8Array[]
+  readonly changes: number
+  readonly hasPatterns: boolean
+  readonly lastSequence: number
+}
+
 export class DeltaSender {
   /** How long the cluster must have been quiet for a batch to leave early: the latest interval, or Infinity if churn has filled a large batch. */
   quietMs = 0
+  readonly retryDelay: RetryDelay
   readonly #components: DeltaSpreaderComponents
   readonly #congestion: CongestionDetector
   readonly #late: LateDeltas
@@ -95,6 +107,7 @@ export class DeltaSender {
   constructor(components: DeltaSpreaderComponents) {
     this.#components = components
     this.#congestion = new CongestionDetector(components.clock)
+    this.retryDelay = new RetryDelay(components.clock)
     this.#late = new LateDeltas(components.clock)
     this.#recentAsOfMs = components.clock.now()
   }
@@ -134,7 +147,11 @@ export class DeltaSender {
 
   /** The longest time for which batching or a failed relay may currently delay a healthy peer's acknowledgement. */
   get acknowledgementDelayMsMax(): number {
-    return Math.max(this.#intervalMs(0, Infinity), this.#components.relay.isActive ? RELAY_RETRY_MS : 0)
+    const { relay } = this.#components
+    return Math.max(
+      this.#intervalMs(0, Infinity),
+      relay.isActive || relay.mayCoverAny ? this.retryDelay.ms : 0,
+    )
   }
 
   /** True while the cluster sends too many deltas for gossip. */
@@ -161,7 +178,16 @@ export class DeltaSender {
     this.#recentDeltas++
   }
 
-  spread(messages: readonly Uint8Array[], changes: number, lastSequence: number, linksOnly = false): void {
+  /** Counts the deltas that the relay has acknowledged for this node, because they too show how busy the cluster is. */
+  countCovered({ deltas, changes }: CoveredCounts): void {
+    this.#hasSingleOrigin = false
+    this.#age()
+    this.#recentPeerChanges += changes
+    this.#recentDeltas += deltas
+  }
+
+  spread(batch: DeltaBatch, linksOnly = false): void {
+    const { messages, changes, lastSequence } = batch
     const { relay, members } = this.#components
     const all = [...members().values()]
     const siblings = all.filter(({ isSibling }) => isSibling)
@@ -178,13 +204,13 @@ export class DeltaSender {
       const { isClusterBusy } = this
       this.#recentDeltas++
       if (relay.isActive && message.length <= RELAYED_BYTES_MAX) this.#relay(message, all, lastSequence)
-      else if (isStreamed) this.#stream(message, all)
+      else if (isStreamed) this.#streamByMachine(message, all, batch)
       else if (isClusterBusy) {
-        this.#stream(message, all)
-        this.#late.watch(lastSequence, all, this.acknowledgementDelayMsMax, () => this.#gossip(message))
+        this.#streamByMachine(message, all, batch)
+        this.#late.watch(lastSequence, all, this.#intervalMs(0, Infinity), () => this.#gossip(message))
       } else {
         this.#gossip(message)
-        this.#stream(message, siblings)
+        this.#streamByMachine(message, siblings, batch)
       }
     }
   }
@@ -194,6 +220,16 @@ export class DeltaSender {
     this.#components.gossip.publish(message) // a digest detects any loss
   }
 
+  #streamByMachine(message: Uint8Array, to: readonly MemberInterest[], batch: DeltaBatch): void {
+    const { relay } = this.#components
+    if (batch.hasPatterns || message.length > RELAYED_BYTES_MAX) return this.#stream(message, to)
+    const { relayed = [], direct = [] } = Object.groupBy(to, member =>
+      relay.mayCover(idOf(member)) ? 'relayed' : 'direct',
+    )
+    this.#stream(message, direct)
+    if (relayed.length > 0) this.#relay(message, relayed, batch.lastSequence)
+  }
+
   #relay(message: Uint8Array, to: readonly MemberInterest[], lastSequence: number): void {
     const { relay, stats, members } = this.#components
     const { relayed = [], direct = [] } = Object.groupBy(to, member =>
@@ -201,13 +237,15 @@ export class DeltaSender {
     )
     this.#stream(message, direct)
     stats.deltasRelayed += relayed.length
-    relay.request(relayed.map(idOf), 'interest', encodeStreamedDelta(message), () => {
+    const retry = (): void => {
       const late = relayed.filter(
         member => !member.hasApplied(lastSequence) && members().get(idOf(member)) === member,
       )
       stats.relayRetries += late.length
       this.#stream(message, late)
-    })
+    }
+    this.retryDelay.sent(lastSequence)
+    relay.request(relayed.map(idOf), 'interest', encodeStreamedDelta(message), retry, this.retryDelay.ms)
   }
 
   #stream(message: Uint8Array, to: readonly MemberInterest[]): void {

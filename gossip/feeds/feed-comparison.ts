@@ -18,8 +18,9 @@ export interface FeedComparisonComponents {
   readonly records: Pick<InterestRecords, 'read'>
   readonly hasher: TopicHasher
   readonly clock: Clock
-  /** Returns the peer's current state in the index, or undefined while its interest is unknown. */
+  /** Returns the peer's current state in the index, or undefined while its interest is unknown or its Bloom filter is borrowed. */
   readonly indexed: () => FeedState | undefined
+  readonly isKnown: () => boolean
   /** Called at most once. `difference` describes the mismatch for operators; it is undefined if the feeds agree. */
   readonly onVerdict: (difference: string | undefined) => void
 }

@@ -17,18 +17,21 @@ import { decodeLog, joinRecords, LOG_PREFIX } from '../wire/feed-codec.ts'
 import { DeltaComparison } from '../deltas/delta-comparison.ts'
 import type { ExchangeContext } from '../exchange-options.ts'
 import { FeedComparison } from './feed-comparison.ts'
-import type { FeedState } from './feed-image.ts'
+import { FeedForecast } from './feed-forecast.ts'
 import { FeedWriter } from './feed-writer.ts'
 import type { LocalInterest } from '../local-interest.ts'
+import type { RemoteInterest } from '../remote-interest.ts'
 
 interface InterestFeedsComponents extends Omit<ExchangeContext, 'local'> {
   /** This node's id; undefined before its incarnation starts. */
   readonly nodeId: () => NodeId | undefined
   readonly local: Pick<LocalInterest, 'repairFor' | 'checksums'>
+  readonly batchIntervalMs: number
   /** Called for each delta in a member's records while `FeedPlan.reads` includes `etcd`. */
   readonly take: (nodeId: NodeId, delta: InterestDelta) => void
-  /** Returns a member's state in the index, or undefined while its interest is unknown. */
-  readonly indexed: (nodeId: NodeId) => FeedState | undefined
+  readonly remoteOf: (nodeId: NodeId) => Pick<RemoteInterest, 'state' | 'isSettled'> | undefined
+  /** Called when `needsChecksums` may have changed. */
+  readonly onComparing: () => void
   /** Called when writes to etcd are paused, which drops the deltas that were queued for it. */
   readonly onPaused: () => void
 }
@@ -53,6 +56,7 @@ export class InterestFeeds implements InterestFeedSwitch {
     comparisons: 0,
     mismatches: 0,
   }
+  readonly forecast: FeedForecast
   readonly #components: InterestFeedsComponents
   readonly #writer: FeedWriter | undefined
   readonly #members = new Map<NodeId, Member>()
@@ -65,6 +69,7 @@ export class InterestFeeds implements InterestFeedSwitch {
   constructor(components: InterestFeedsComponents) {
     this.#components = components
     const { records, clock, local } = components
+    this.forecast = new FeedForecast(clock, components.batchIntervalMs)
     this.#reportSoon = oncePerTurn(clock, () => {
       if (!this.#isStopped) this.#onProgress(this.#progress())
     })
@@ -109,6 +114,11 @@ export class InterestFeeds implements InterestFeedSwitch {
   /** True while members depend on the coordination store to receive deltas. */
   get dependsOnEtcd(): boolean {
     return !this.#plan.reads.includes('gossip') || !this.writesGossip
+  }
+
+  /** True while the member's stored snapshot is compared with its checksums in the index. */
+  needsChecksums(nodeId: NodeId): boolean {
+    return this.#members.get(nodeId)?.comparison instanceof FeedComparison
   }
 
   /** Queues encoded deltas for the coordination store, if this node is writing there. See `FeedWriter.add`. */
@@ -167,6 +177,7 @@ export class InterestFeeds implements InterestFeedSwitch {
       else this.#unwatch(member)
       if (compares !== undefined) this.#compare(member, records, nodeId === successor)
     }
+    this.#components.onComparing()
   }
 
   /** Returns the next member in the ring of node ids. This node checks its snapshot, so a switch reads each snapshot only once. */
@@ -197,7 +208,7 @@ export class InterestFeeds implements InterestFeedSwitch {
 
   /** Starts a comparison, unless the member already has an adequate one. */
   #compare(member: Member, records: InterestRecords, checksSnapshot: boolean): void {
-    const { hasher, clock, logger, indexed } = this.#components
+    const { hasher, clock, logger, remoteOf } = this.#components
     const { peer, comparison: existing } = member
     if (existing instanceof FeedComparison || member.verdict?.difference !== undefined) return
     if (existing !== undefined && !checksSnapshot) return
@@ -206,7 +217,8 @@ export class InterestFeeds implements InterestFeedSwitch {
       records,
       hasher,
       clock,
-      indexed: () => indexed(peer.nodeId),
+      indexed: () => remoteOf(peer.nodeId)?.state,
+      isKnown: () => remoteOf(peer.nodeId)?.isSettled === true,
       onVerdict: (difference: string | undefined) => {
         this.stats.comparisons++
         member.verdict = { difference }

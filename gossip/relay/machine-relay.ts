@@ -9,7 +9,7 @@ import type { ExchangeContext } from '../exchange-options.ts'
 
 /** A relay collects records for this long, by destination. A write to a sibling costs half as much as one to another machine. */
 export const RELAY_INTERVAL_MS = { machines: 20, siblings: 10 }
-/** An unanswered request is then repeated directly. It must be shorter than `GAP_WAIT_MS`, or a lost delta would cause a repair. */
+/** An unanswered request is then repeated directly. It is shorter than `GAP_WAIT_MS`, so that a lost delta causes no repair. */
 export const RELAY_RETRY_MS = 150
 
 /** True if a busy cluster of this shape relays. `workers` is the mean number per machine, so it may be fractional. */
@@ -17,18 +17,31 @@ export function usesRelay(machines: number, workers: number): boolean {
   return machines > 1 && workers >= 1.5 && Math.round(machines * workers) >= limits.relayMembersMin
 }
 
-interface RelayComponents extends Pick<ExchangeContext, 'transport' | 'clock' | 'stats'> {
+/** Siblings that need not get a relayed delta, because they read this member's Bloom filter, which has the changes up to `sequence`. */
+export interface CoveredTargets {
+  readonly targets: readonly Incarnation[]
+  readonly sequence: number
+}
+
+interface RelayComponents extends Pick<
+  ExchangeContext,
+  'transport' | 'clock' | 'stats' | 'shared' | 'onApplied'
+> {
   /** True while the cluster sends too many deltas for gossip. */
   readonly isClusterBusy: () => boolean
   /** Receives a linked peer's call of `acknowledge`, unless a hop has turned it into an `applied` frame. */
-  readonly onApplied: (from: PeerAddress, sequence: number) => void
+  readonly onAcknowledged: (from: PeerAddress, sequence: number) => void
+  readonly cover: (envelope: Envelope) => CoveredTargets | undefined
 }
 
 type FrameListener = Parameters<ControlRelay['onFrame']>[1]
 
 /**
  * Implements `ControlRelay`: a frame travels from its origin to the relay of that machine, to the relay of the target's machine, and to
- * the target. A relay neither acknowledges nor retransmits, so it can be replaced at any time.
+ * the target. A relay does not retransmit, so it can be replaced at any time.
+ *
+ * The target's relay acknowledges a delta for the siblings that it covers (PROTOCOL 8.9). That pays in any cluster, so deltas take this
+ * path even while the relays are not active. They then skip the origin's relay, and no relay holds them.
  */
 export class MachineRelay implements ControlRelay {
   readonly #components: RelayComponents
@@ -87,16 +100,49 @@ export class MachineRelay implements ControlRelay {
     return usesRelay(machines.length, byNodeId.size / machines.length)
   }
 
+  /** The relay of this machine; undefined if that is this member. */
+  get ownRelay(): PeerAddress | undefined {
+    return this.#self === undefined || this.#routes.isRelay
+      ? undefined
+      : this.#routes.self.machine.relay?.address
+  }
+
+  /** True if `mayCover` holds for any peer. */
+  get mayCoverAny(): boolean {
+    return this.#self !== undefined && this.#routes.machines.some(machine => this.#hasLender(machine))
+  }
+
+  /** True if sending a delta through the relay of the peer's machine can save frames. */
+  mayCover(nodeId: NodeId): boolean {
+    const member = this.#routes.byNodeId.get(nodeId)
+    return member !== undefined && this.#hasLender(member.machine)
+  }
+
+  /** This member assumes that other machines have shared memory if its own has. */
+  #hasLender({ relay, reachable }: RelayMember['machine']): boolean {
+    const { shared, transport } = this.#components
+    const { self } = this.#routes
+    if (shared === undefined || relay === undefined) return false
+    if (!reachable.some(member => member !== relay && member !== self)) return false
+    return relay === self || transport.capabilities.supports(relay.address.nodeId, 'sharedFilters')
+  }
+
   reaches(nodeId: NodeId): boolean {
     return this.#linked.has(nodeId) && this.isActive
   }
 
-  request(nodeIds: readonly NodeId[], channel: RelayedChannel, frame: Uint8Array, retry: () => void): void {
+  request(
+    nodeIds: readonly NodeId[],
+    channel: RelayedChannel,
+    frame: Uint8Array,
+    retry: () => void,
+    retryMs = RELAY_RETRY_MS,
+  ): void {
     if (nodeIds.length === 0) return
     const { clock } = this.#components
     this.#send(nodeIds, channel, frame)
     this.#retries.add(retry)
-    clock.schedule(RELAY_RETRY_MS, () => {
+    clock.schedule(retryMs, () => {
       // After a pause of this process, the responses may be waiting in its sockets.
       clock.defer(() => {
         if (this.#retries.delete(retry)) retry()
@@ -132,17 +178,14 @@ export class MachineRelay implements ControlRelay {
       const members = record.members
         .map(member => this.#trusted(sender, member))
         .filter(member => member !== undefined)
-      if (record.target !== self.address.incarnation)
-        return this.#routeAcknowledgement(members, record.target, record.sequence)
-      for (const { address, isReachable } of members)
-        if (isReachable) this.#components.onApplied(address, record.sequence)
-      return
+      return this.#routeAcknowledgement(members, record.target, record.sequence)
     }
     const origin = this.#trusted(sender, record.origin)
     if (origin === undefined) return
-    this.#route(origin, record)
+    // A delta can be covered only after this member has applied it.
     if (origin.isReachable && record.targets.includes(self.address.incarnation))
       this.#listeners.get(record.channel)?.(origin.address, record.frame)
+    this.#route(origin, record)
   }
 
   /** Returns the member if `sender` may speak for it. A peer on another machine may do so only for the members of that machine. */
@@ -173,15 +216,40 @@ export class MachineRelay implements ControlRelay {
   /** Queues the envelope once per next hop, with the targets behind that hop. */
   #route(origin: RelayMember, envelope: Envelope): void {
     const routes = this.#routes
-    const hopTo = (target: Incarnation): RelayMember | undefined => routes.nextHop(origin, target)
-    // An envelope on its last hop needs no grouping.
-    if (envelope.targets.length === 1) return this.#queue(hopTo(envelope.targets[0] as Incarnation), envelope)
-    for (const [hop, targets] of Map.groupBy(envelope.targets, hopTo))
-      this.#queue(hop, { ...envelope, targets })
+    const isDelta = envelope.channel === 'interest'
+    const isDirect = isDelta && !this.isActive
+    const hopTo = (target: Incarnation): RelayMember | undefined => routes.nextHop(origin, target, isDirect)
+    const uncovered = isDelta ? this.#cover(origin, envelope) : envelope.targets
+    for (const [hop, targets] of Map.groupBy(uncovered, hopTo)) this.#queue(hop, { ...envelope, targets })
   }
 
-  #routeAcknowledgement(from: readonly RelayMember[], target: Incarnation, sequence: number): void {
-    const hop = from[0] && this.#routes.nextHop(from[0], target)
+  /** Acknowledges a delta for the targets that need not get it. Returns the others. */
+  #cover({ address }: RelayMember, envelope: Envelope): readonly Incarnation[] {
+    const { cover, stats, onApplied } = this.#components
+    const covered = cover(envelope)
+    if (covered === undefined || covered.targets.length === 0) return envelope.targets
+    const { targets, sequence } = covered
+    const members = targets.flatMap(target => this.#routes.byIncarnation.get(target) ?? [])
+    stats.deltasCovered += members.length
+    for (const member of members) onApplied?.(address, sequence, member.address.nodeId)
+    this.#routeAcknowledgement(members, address.incarnation, sequence, this.#routes.self)
+    return envelope.targets.filter(target => !targets.includes(target))
+  }
+
+  #routeAcknowledgement(
+    from: readonly RelayMember[],
+    target: Incarnation,
+    sequence: number,
+    origin = from[0],
+  ): void {
+    const routes = this.#routes
+    if (target === routes.self.address.incarnation) {
+      for (const { address, isReachable } of from)
+        if (isReachable) this.#components.onAcknowledged(address, sequence)
+      return
+    }
+    const isDirect = origin === routes.self && !this.isActive
+    const hop = isDirect ? routes.byIncarnation.get(target) : origin && routes.nextHop(origin, target)
     if (hop === undefined) return
     const members = from.map(({ address }) => address.incarnation)
     this.#outputTo(hop).addAcknowledgement(hop.address.nodeId, {
@@ -203,7 +271,7 @@ export class MachineRelay implements ControlRelay {
   #newOutput(intervalMs: number): RelayOutput {
     const { transport, clock } = this.#components
     return new RelayOutput(transport, flush => {
-      if (this.#routes.isRelay) clock.schedule(intervalMs, flush)
+      if (this.#routes.isRelay && this.isActive) clock.schedule(intervalMs, flush)
       else clock.defer(flush, 'flush')
     })
   }

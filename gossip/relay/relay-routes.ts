@@ -37,12 +37,16 @@ export class RelayRoutes {
     return this.self.machine.relay === this.self
   }
 
-  /** Returns the peer that gets a record next, if any. Only the origin's machine sends to other machines, so no path has a loop. */
-  nextHop(origin: RelayMember, incarnation: Incarnation): RelayMember | undefined {
+  /**
+   * Returns the peer that gets a record next, if any. Only the origin's machine sends to other machines, so no path has a loop. With
+   * `isDirect`, this member sends its own records for another machine to that machine's relay.
+   */
+  nextHop(origin: RelayMember, incarnation: Incarnation, isDirect = false): RelayMember | undefined {
     const { machine } = this.self
     const target = this.byIncarnation.get(incarnation)
     if (target === undefined || target === this.self) return undefined
-    if (origin === this.self && !this.isRelay) return machine.relay
+    if (origin === this.self && !this.isRelay && (!isDirect || target.machine === machine))
+      return machine.relay
     if (target.machine === machine) return target.isReachable ? target : undefined
     return origin.machine === machine ? target.machine.relay : undefined
   }

@@ -58,6 +58,13 @@ export function applyExactChanges(bytes: Uint8Array, target: ExactChangeTarget):
   return difference
 }
 
+/** Returns the low halves of the hashes that encoded changes add. */
+export function addedHashes(bytes: Uint8Array): number[] {
+  const hashes: number[] = []
+  applyExactChanges(bytes, { addExact: low => hashes.push(low), removeExact() {} })
+  return hashes
+}
+
 /** Consecutive changes of one node's interest: those of hashed filters (`exact`) first, then those of patterns. */
 export interface InterestDelta {
   readonly nodeId: NodeId

@@ -41,7 +41,7 @@ const pullLayout = struct({
   generation: uint32,
   patternCount: uint32,
   patternChecksum: uint32,
-  /** One checksum per segment of the sender's copy of the Bloom filter; empty if `generation` is 0. */
+  /** One checksum per segment of the sender's copy of the Bloom filter; empty if `generation` is 0, or if the copy is borrowed. */
   checksums: words(uint32),
 })
 
@@ -66,6 +66,8 @@ export type InterestFrame =
   /** The inner frame concerns the last interest of the offline node `nodeId`. */
   | { readonly type: 'about'; readonly nodeId: NodeId; readonly frame: RepairFrame }
   | { readonly type: 'envelopes'; readonly envelopes: readonly RelayedRecord[] }
+  /** The sender, a sibling, has new offers of Bloom filters in the control block `regionId`. */
+  | { readonly type: 'offers'; readonly regionId: number }
 
 /** The frames that answer a pull, in order. */
 export type RepairPart = Extract<
@@ -74,7 +76,7 @@ export type RepairPart = Extract<
 >
 
 /** The frames needed to transfer an interest between two nodes. */
-export type RepairFrame = Exclude<InterestFrame, { type: 'applied' | 'delta' | 'about' | 'envelopes' }>
+export type RepairFrame = RepairPart | Extract<InterestFrame, { type: 'digest' | 'pull' }>
 
 const typeBytes = {
   digest: 1,
@@ -87,6 +89,7 @@ const typeBytes = {
   delta: 8,
   about: 9,
   envelopes: 10,
+  offers: 11,
 } as const
 
 function begin(type: InterestFrame['type'], writer = new ByteWriter()): ByteWriter {
@@ -145,6 +148,10 @@ export function* encodePatterns(patterns: readonly Pattern[]): Generator<Uint8Ar
 
 export function encodeApplied(incarnation: Incarnation, sequence: number): Uint8Array {
   return begin('applied').uint64(incarnation).uint64(sequence).bytes()
+}
+
+export function encodeOffers(regionId: number): Uint8Array {
+  return begin('offers').uint32(regionId).bytes()
 }
 
 /** Wraps a delta message for sending over a link instead of by gossip. */
@@ -213,6 +220,8 @@ function decodeBody(reader: ByteReader): InterestFrame | undefined {
     }
     case typeBytes.envelopes:
       return { type: 'envelopes', envelopes: reader.list(readRelayedRecord) }
+    case typeBytes.offers:
+      return { type: 'offers', regionId: reader.uint32() }
     default:
       return undefined
   }

@@ -2,7 +2,7 @@
  * Stores all peers' Bloom filters of one size interleaved, so that one lookup for all peers reads at most seven rows.
  *
  * Each peer has a column. Row r holds byte r of every column, and a lookup tests four columns per 32-bit word. Each segment is a separate
- * array that only `writeSegment` resizes, so no method copies more than one segment.
+ * array that only `writeSegment` resizes, so no method copies more than one segment. A table in shared memory has a fixed width.
  */
 import { BLOCK_POSITIONS, SEGMENT_BITS, SEGMENT_POSITIONS, thirdLane } from '../../core/interest-hash.ts'
 
@@ -25,6 +25,8 @@ function rowWordsFor(columns: number): number {
 export class BloomTable<Owner> {
   /** Each filter has 2^bits positions. */
   readonly bits: number
+  /** This process writes a `lent` table for other processes, and only reads a `borrowed` one. */
+  readonly kind: 'private' | 'lent' | 'borrowed'
   readonly #segments: Int32Array[]
   /**
    * The peer that owns each column. A free column keeps its old contents until the next owner writes it. The last
@@ -32,9 +34,13 @@ export class BloomTable<Owner> {
    */
   readonly #owners: (Owner | undefined)[] = []
 
-  constructor(bits: number) {
+  constructor(bits: number, shared?: { readonly kind: 'lent' | 'borrowed'; readonly rows: Int32Array }) {
+    const length = 2 ** (bits - SEGMENT_BITS)
+    const rows = shared?.rows ?? NO_ROWS
+    const words = rows.length / length
     this.bits = bits
-    this.#segments = new Array<Int32Array>(2 ** (bits - SEGMENT_BITS)).fill(NO_ROWS)
+    this.kind = shared?.kind ?? 'private'
+    this.#segments = Array.from({ length }, (_, index) => rows.subarray(index * words, (index + 1) * words))
   }
 
   get isEmpty(): boolean {
@@ -53,6 +59,11 @@ export class BloomTable<Owner> {
     return column
   }
 
+  /** Sets the owner of a shared table's column. `match` ignores a column without one. */
+  assign(column: number, owner: Owner | undefined): void {
+    if (owner !== undefined) this.#owners[column] = owner
+  }
+
   release(column: number): void {
     const owners = this.#owners
     owners[column] = undefined
@@ -61,7 +72,8 @@ export class BloomTable<Owner> {
 
   /** Writes one segment of a column. `words` has one bit per position, lowest first. */
   writeSegment(column: number, index: number, words: Uint32Array): void {
-    const rows = this.#resized(index)
+    this.#requireWritable()
+    const rows = this.kind === 'private' ? this.#resized(index) : (this.#segments[index] as Int32Array)
     const rowWords = rows.length / SEGMENT_ROWS
     const shift = 8 * (column & 3)
     const others = ~(0xff << shift)
@@ -85,6 +97,7 @@ export class BloomTable<Owner> {
 
   /** Sets or clears one position. Returns false if it already had that value. */
   setPosition(column: number, position: number, isSet: boolean): boolean {
+    this.#requireWritable()
     const rows = this.#segments[position >>> SEGMENT_BITS] as Int32Array
     const at = ((position >>> 3) % SEGMENT_ROWS) * (rows.length / SEGMENT_ROWS) + (column >>> 2)
     const bit = 1 << (8 * (column & 3) + (position & 7))
@@ -120,6 +133,10 @@ export class BloomTable<Owner> {
         if (owner !== undefined) into.push(owner)
       }
     }
+  }
+
+  #requireWritable(): void {
+    if (this.kind === 'borrowed') throw new Error('a borrowed Bloom filter must not be written')
   }
 
   /** Returns the segment, widened or narrowed to the current number of columns. */

@@ -10,10 +10,10 @@ import { filterOfShape, shapeOf } from '../../core/filter-shape.ts'
 import type { NodeId } from '../../core/ids.ts'
 import { TopicHasher } from '../../core/interest-hash.ts'
 import { limits } from '../../core/limits.ts'
-import type { RemoteNodeInterest } from '../../core/ports/remote-node-interest.ts'
 import type { RemoteGroup, RemoteIndex } from '../../core/ports/routing.ts'
+import type { BorrowedFilters } from '../../core/ports/shared-filters.ts'
 import { hasWildcard } from '../../core/topic.ts'
-import type { BloomTable } from './bloom-table.ts'
+import { BloomTables } from './bloom-tables.ts'
 import { RemoteNode, type AnswerStamps } from './remote-node.ts'
 import { RemotePatterns, type RemotePattern } from './remote-patterns.ts'
 
@@ -60,10 +60,12 @@ export interface RemoteMatch {
 export class HashedRemoteIndex implements RemoteIndex {
   /** Number of times that computing an `Answer` exceeded `limits.wildcardVisitsMax`, so that every node with wildcard filters matched. */
   cutMatches = 0
+  readonly tables = new BloomTables<RemoteNode>()
+  /** Set if a sibling may write some of the `tables`. */
+  borrowed: BorrowedFilters | undefined
   readonly #hasher: TopicHasher
   readonly #nodes = new Map<NodeId, RemoteNode>()
   readonly #unknown = new Set<RemoteNode>()
-  readonly #tables: BloomTable<RemoteNode>[] = []
   readonly #patterns: RemotePatterns
   readonly #stamps: AnswerStamps = { exact: 0, others: 0 }
   /** A direct-mapped cache of match results, by topic hash. */
@@ -89,16 +91,16 @@ export class HashedRemoteIndex implements RemoteIndex {
     this.#patterns = new RemotePatterns(secret)
   }
 
-  /** Total bytes of the other nodes' Bloom filters. */
+  /** Total bytes of the other nodes' Bloom filters, apart from borrowed ones. */
   get tableBytes(): number {
-    return this.#tables.reduce((sum, { bytes }) => sum + bytes, 0)
+    return this.tables.bytes
   }
 
-  node(nodeId: NodeId): RemoteNodeInterest {
+  node(nodeId: NodeId): RemoteNode {
     let node = this.#nodes.get(nodeId)
     if (node === undefined) {
       node = new RemoteNode(nodeId, {
-        tables: this.#tables,
+        tables: this.tables,
         patterns: this.#patterns,
         stamps: this.#stamps,
         unknown: this.#unknown,
@@ -114,7 +116,9 @@ export class HashedRemoteIndex implements RemoteIndex {
   }
 
   match(topic: string): readonly NodeId[] {
-    return this.#nodes.size === 0 ? NOWHERE : this.#answer(topic, false).nodes
+    if (this.#nodes.size === 0) return NOWHERE
+    if (this.borrowed?.hasChanged() === true) this.#stamps.exact++
+    return this.#answer(topic, false).nodes
   }
 
   matchParts(topic: string): readonly RemoteGroup[] {
@@ -152,10 +156,26 @@ export class HashedRemoteIndex implements RemoteIndex {
     return { patterns, isComplete, exact, unknown: [...this.#unknown] }
   }
 
+  /** See `SharedFilters.hashesOf`. */
+  hashesOf(topic: string): readonly number[] {
+    const patterns: RemotePattern[] = []
+    this.#patterns.match(topic, patterns, limits.wildcardVisitsMax)
+    const lows = this.#probesFor(topic, patterns).map(({ low }) => low)
+    this.#hasher.hash(topic)
+    return [this.#hasher.low, ...lows]
+  }
+
   #knownHolders(low: number, high: number): readonly RemoteNode[] {
     const holders: RemoteNode[] = []
-    for (const table of this.#tables) table.match(low, high, holders)
-    return holders.filter(node => node.isKnown)
+    this.#addHolders(low, high, holders)
+    return [...new Set(holders)].filter(node => node.isKnown)
+  }
+
+  /** Appends the nodes that may have the hash, some of them twice. */
+  #addHolders(low: number, high: number, into: RemoteNode[]): void {
+    this.tables.match(low, high, into)
+    if (this.borrowed === undefined) return
+    for (const nodeId of this.borrowed.pendingHolders(low)) into.push(this.node(nodeId))
   }
 
   /**
@@ -290,7 +310,7 @@ export class HashedRemoteIndex implements RemoteIndex {
   ): readonly NodeId[] {
     const holders = this.#holders
     const number = this.#matchNumber
-    for (const table of this.#tables) table.match(low, high, holders)
+    this.#addHolders(low, high, holders)
     let nodes = found
     for (let node = holders.pop(); node !== undefined; node = holders.pop())
       if (node.foundBy !== number && among?.includes(node) !== false) nodes = plus(nodes, mark(node, number))

@@ -1,23 +1,16 @@
 /**
  * The known interest of one other node: its Bloom filter and its patterns (see `RemotePatterns`). This is the remote index's writing side.
  *
- * A change that affects matching increments an `AnswerStamps` counter. Invariant: `checksums` describe the Bloom positions that are set.
+ * A change that affects matching increments an `AnswerStamps` counter.
  */
 import { shapeOfSummary } from '../../core/filter-shape.ts'
 import type { NodeId } from '../../core/ids.ts'
-import {
-  bitmapChecksum,
-  HASH_POSITIONS,
-  positionChecksum,
-  positionsOf,
-  SEGMENT_BITS,
-  SEGMENT_WORDS,
-} from '../../core/interest-hash.ts'
 import type { RemoteNodeInterest } from '../../core/ports/remote-node-interest.ts'
 import { isPartitionRoute } from '../../core/queues/queue-partitions.ts'
 import { filterOfOffline, offlineFilter } from '../../core/shared-members.ts'
 import { hasWildcard } from '../../core/topic.ts'
-import { BloomTable } from './bloom-table.ts'
+import { BloomColumn } from './bloom-column.ts'
+import type { BloomTables } from './bloom-tables.ts'
 import { exactTableFigures, type ExactTable } from './exact-table-figures.ts'
 
 /** Counters that increase whenever cached match results may have become stale. */
@@ -35,32 +28,21 @@ export interface NodePattern {
 }
 
 export interface RemoteNodeComponents {
-  /** One `BloomTable` per Bloom filter size in use. `RemoteNode` adds and removes the tables. */
-  readonly tables: BloomTable<RemoteNode>[]
+  readonly tables: BloomTables<RemoteNode>
   readonly patterns: { set(node: RemoteNode, group: string, filter: string, members: number): void }
   readonly stamps: AnswerStamps
   readonly unknown: Set<RemoteNode>
 }
 
-const ALL_POSITIONS = 2 ** HASH_POSITIONS - 1
-
 export class RemoteNode implements RemoteNodeInterest {
   readonly nodeId: NodeId
   /** A preallocated match result that contains only this node. */
   readonly alone: readonly NodeId[]
-  checksums: Uint32Array = new Uint32Array(0)
-  checksum = 0
+  readonly bloom = new BloomColumn(() => this.#components.stamps.exact++)
   readonly #components: RemoteNodeComponents
   readonly #patterns = new Map<string, NodePattern & { members: number }>()
   /** The last known groups, from `clearPatterns` until the interest is known again. Otherwise each unknown node would deliver. */
   #formerGroups: readonly NodePattern[] | undefined
-  /** The table that has this node's Bloom filter in `#column`; undefined until `begin`. */
-  #table: BloomTable<RemoteNode> | undefined
-  #column = 0
-  /** Segments not written since `begin`. They count as empty, but may still hold the data of the column's previous owner. */
-  #unwritten = new Set<number>()
-  /** Scratch space for one filter's positions. */
-  readonly #positions = new Uint32Array(HASH_POSITIONS)
   #isCleared = false
   /** Number of patterns that only announce a shared subscription's count of offline members. */
   #offlineGroups = 0
@@ -115,13 +97,14 @@ export class RemoteNode implements RemoteNodeInterest {
 
   /** Statistics of the Bloom filter; undefined while the node is unknown. */
   get table(): ExactTable | undefined {
-    if (this.#table === undefined || !this.isKnown) return undefined
-    return exactTableFigures(this.#table.bits, index => this.segment(index))
+    const { table } = this.bloom
+    if (table === undefined || !this.isKnown) return undefined
+    return exactTableFigures(table.bits, index => this.segment(index))
   }
 
   setKnown(known: boolean): void {
     if (this.#isCleared) throw new Error(`the interest of ${this.nodeId} was cleared`)
-    if (known) this.#completeTable()
+    if (known) this.bloom.complete()
     if (known) this.#indexFormerGroups(false)
     const { unknown, stamps } = this.#components
     if (known) unknown.delete(this)
@@ -130,38 +113,41 @@ export class RemoteNode implements RemoteNodeInterest {
     stamps.exact++
   }
 
+  get checksums(): Uint32Array {
+    return this.bloom.checksums
+  }
+
+  get checksum(): number {
+    return this.bloom.checksum
+  }
+
   begin(bits: number): void {
-    this.#releaseColumn()
-    const { tables } = this.#components
-    let table = tables.find(other => other.bits === bits)
-    if (table === undefined) tables.push((table = new BloomTable(bits)))
-    this.#table = table
-    this.#column = table.allocate(this)
-    this.checksums = new Uint32Array(2 ** (bits - SEGMENT_BITS))
-    this.checksum = 0
-    this.#unwritten = new Set(this.checksums.keys())
+    this.bloom.release()
+    this.bloom.begin(this.#components.tables.reserve(bits, this))
     this.setKnown(false)
   }
 
+  /** See `SharedFilters.unshare`. */
+  unshare(): void {
+    const { table } = this.bloom
+    if (table === undefined || table.kind === 'private') return
+    this.bloom.moveTo(this.#components.tables.reserve(table.bits, this))
+  }
+
   writeSegment(index: number, words: Uint32Array): void {
-    this.#requireTable().writeSegment(this.#column, index, words)
-    this.#unwritten.delete(index)
-    const checksum = bitmapChecksum(words, index << SEGMENT_BITS)
-    this.checksum = (this.checksum - (this.checksums[index] as number) + checksum) >>> 0
-    this.checksums[index] = checksum
-    this.#components.stamps.exact++
+    this.bloom.writeSegment(index, words)
   }
 
   segment(index: number): Uint32Array {
-    return this.#completeTable().readSegment(this.#column, index)
+    return this.bloom.segment(index)
   }
 
   addExact(low: number, high: number): void {
-    this.#setPositions(low, high, ALL_POSITIONS, true)
+    this.bloom.addExact(low, high)
   }
 
   removeExact(low: number, high: number, fallen: number): void {
-    this.#setPositions(low, high, fallen, false)
+    this.bloom.removeExact(low, high, fallen)
   }
 
   setPattern(group: string, filter: string, members: number): number {
@@ -202,7 +188,7 @@ export class RemoteNode implements RemoteNodeInterest {
   clear(): void {
     this.clearPatterns()
     this.#indexFormerGroups(false)
-    this.#releaseColumn()
+    this.bloom.release()
     this.#isCleared = true
     this.#components.unknown.delete(this)
     this.#components.stamps.exact++
@@ -216,39 +202,5 @@ export class RemoteNode implements RemoteNodeInterest {
         this.#components.patterns.set(this, group, announced, members)
       }
     if (!areKept) this.#formerGroups = undefined
-  }
-
-  /** Sets or clears the i-th position of the hash if bit i of `selected` is set. */
-  #setPositions(low: number, high: number, selected: number, isSet: boolean): void {
-    const table = this.#completeTable()
-    positionsOf(low, high, (1 << table.bits) - 1, this.#positions)
-    for (let i = 0; i < HASH_POSITIONS; i++) {
-      const position = this.#positions[i] as number
-      if (((selected >>> i) & 1) === 0 || !table.setPosition(this.#column, position, isSet)) continue
-      const change = isSet ? positionChecksum(position) : -positionChecksum(position)
-      const segment = position >>> SEGMENT_BITS
-      this.checksums[segment] = (this.checksums[segment] as number) + change
-      this.checksum = (this.checksum + change) >>> 0
-      this.#components.stamps.exact++
-    }
-  }
-
-  #requireTable(): BloomTable<RemoteNode> {
-    if (this.#table === undefined) throw new Error(`${this.nodeId} has no Bloom filter`)
-    return this.#table
-  }
-
-  /** Zeroes this node's unwritten segments and returns the table. A transfer that resumes after an interruption omits empty segments. */
-  #completeTable(): BloomTable<RemoteNode> {
-    if (this.#unwritten.size > 0)
-      for (const index of this.#unwritten) this.writeSegment(index, new Uint32Array(SEGMENT_WORDS))
-    return this.#requireTable()
-  }
-
-  #releaseColumn(): void {
-    const { tables } = this.#components
-    this.#table?.release(this.#column)
-    if (this.#table?.isEmpty === true) tables.splice(tables.indexOf(this.#table), 1)
-    this.#table = undefined
   }
 }

@@ -139,6 +139,16 @@ export class BatchSender {
     return Promise.race([promise, Promise.all(acknowledgements)]).then(() => timer.cancel())
   }
 
+  /** Returns a function that tells whether all messages that are deferred now have been acknowledged, or lost with their links. */
+  checkpoint(): () => boolean {
+    const awaited = new Set(this.#batches().filter(({ messages }) => messages.size > 0))
+    return () => !this.#batches().some(batch => awaited.has(batch))
+  }
+
+  #batches(): IteratorObject<Batch> {
+    return this.#streams.values().flatMap(({ unacknowledged, pending }) => [...unacknowledged, pending])
+  }
+
   /** Adds the message to the batches of members that only store it. Returns all other nodes that need it, including `interested`. */
   distribute(entry: RetainedEntry, interested: readonly NodeId[]): readonly NodeId[] {
     if (this.#peers.length === 0) return interested

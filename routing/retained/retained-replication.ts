@@ -20,6 +20,12 @@ import type { RetainedPlacement } from './retained-placement.ts'
 import { RetainedSync, type SyncComponents } from './retained-sync.ts'
 import { SharedIndex, type SharingComponents, type SharingOptions } from './sharing/shared-index.ts'
 
+/** Shows this worker's relay which messages are deferred (PROTOCOL 8.9). */
+interface DeferredMarks {
+  checkpoint: BatchSender['checkpoint']
+  mark(topic: string): void
+}
+
 type ReplicationComponents = SyncComponents &
   Omit<SharingComponents, 'batches' | 'sync' | 'flushes' | 'interestedIn'> & {
     readonly replica: {
@@ -29,9 +35,12 @@ type ReplicationComponents = SyncComponents &
     readonly clockSync: ClockSync
     /** Built by the caller, because `replica` depends on it. */
     readonly placement: RetainedPlacement
-    readonly router: Pick<MeshRouter, 'retained' | 'local' | 'interestedIn'>
+    readonly router: Pick<MeshRouter, 'retained' | 'beforeRetained' | 'local' | 'interestedIn'>
     readonly forwarder: Pick<PeerForwarder, 'receiver' | 'flushes' | 'peers'>
-    readonly interest: { mayConfirm: SharedIndex['flushMatching'] }
+    readonly interest: {
+      mayConfirm: SharedIndex['flushMatching']
+      readonly sharing?: { readonly deferred: DeferredMarks } | undefined
+    }
   }
 
 interface ReplicationOptions extends SharingOptions {
@@ -76,6 +85,10 @@ export class RetainedReplication {
     router.local.wills.retained = this.sharedIndex
     forwarder.receiver.retained = this.sharedIndex
     interest.mayConfirm = (peer, confirm, added) => this.sharedIndex.flushMatching(peer, confirm, added)
+    const deferred = interest.sharing?.deferred
+    if (deferred === undefined) return
+    deferred.checkpoint = () => this.batches.checkpoint()
+    router.beforeRetained = topic => deferred.mark(topic)
   }
 
   /** True if this member can serve retained messages, from its own index or from a shared one. */

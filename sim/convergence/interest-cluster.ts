@@ -8,6 +8,7 @@ import { CpuCore } from '../world/cpu-core.ts'
 import { STORE } from '../world/network-conditions.ts'
 import { EtcdServer } from './etcd-server.ts'
 import { GossipsubNetwork } from './gossipsub-host.ts'
+import { SimSharedMemory } from '../world/sim-shared-memory.ts'
 import { InterestNode, type MemberState, type NodeContext } from './interest-node.ts'
 import { PlacedNetwork, placements } from './placed-network.ts'
 import { memberCount, type PointCosts, type PointSettings } from './point.ts'
@@ -70,6 +71,7 @@ export class InterestCluster {
       etcd: this.etcd,
       random: random('links'),
       listening: new Map(),
+      sharedMemory: new SimSharedMemory(),
       onSent: frame => this.#countFrame(frame),
       onApplied: ({ nodeId, incarnation }, receiver, sequence, atMs) => {
         if (incarnation === this.#incarnations.get(nodeId)) this.log.applied(nodeId, receiver, sequence, atMs)

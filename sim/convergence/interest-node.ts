@@ -10,7 +10,9 @@ import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import { routingDefaults } from '../../core/routing-defaults.ts'
 import { InterestExchange } from '../../gossip/interest-exchange.ts'
 import { HashedRemoteIndex } from '../../routing/index/remote-index.ts'
+import { SharedTables } from '../../routing/index/shared-tables.ts'
 import { CoreClock } from '../world/cpu-core.ts'
+import type { SimSharedMemory } from '../world/sim-shared-memory.ts'
 import type { EtcdServer } from './etcd-server.ts'
 import { GossipsubHost, type GossipsubNetwork, type HostIdentity } from './gossipsub-host.ts'
 import { CLUSTER, memberCount, type PointSettings } from './point.ts'
@@ -21,6 +23,7 @@ export interface NodeContext extends TransportContext {
   readonly settings: PointSettings
   readonly gossip: GossipsubNetwork
   readonly etcd: EtcdServer
+  readonly sharedMemory: SimSharedMemory
   readonly onApplied: (origin: PeerAddress, receiver: NodeId, sequence: number, atMs: number) => void
 }
 
@@ -61,6 +64,7 @@ export class InterestNode {
     this.#context = context
     this.#transport = new TcpTransport(this.address, clock, context)
     this.#gossip = new GossipsubHost(host, context.gossip)
+    const memory = context.sharedMemory.of(String(machine), clock)
     this.interest = new InterestExchange(
       {
         clock,
@@ -70,7 +74,9 @@ export class InterestNode {
         ...(mode === 'etcd' ? { records: context.etcd.register(this.address, clock) } : {}),
         local: { filters: () => [...filters] },
         remote: this.#remoteIndex,
-        onApplied: (origin, sequence) => context.onApplied(origin, nodeId, sequence, clock.now()),
+        shared: { memory, filters: new SharedTables(this.#remoteIndex, memory) },
+        onApplied: (origin, sequence, receiver = nodeId) =>
+          context.onApplied(origin, receiver, sequence, clock.now()),
       },
       { cluster: CLUSTER, batchIntervalMs, digestIntervalMs: routingDefaults.digestIntervalMs },
     )

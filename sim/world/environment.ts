@@ -23,6 +23,7 @@ import { SimCoordinationService } from '../ports/sim-coordination-store.ts'
 import { VirtualClock } from '../ports/virtual-clock.ts'
 import { microtaskDrainer } from './ambient.ts'
 import { openingIds } from './crash-disk.ts'
+import { SimSharedMemory } from './sim-shared-memory.ts'
 import { GossipNetwork, type GossipFaultRates } from './gossip-network.ts'
 import type { IncarnationLeases } from './lease-log.ts'
 import { RequestNetwork } from './member-requests.ts'
@@ -100,6 +101,7 @@ export abstract class Environment {
   readonly availability: StoreAvailability = { isDown: false, isElecting: false }
   readonly mesh: MeshNetwork
   readonly gossip: GossipNetwork
+  readonly sharedMemory = new SimSharedMemory()
   readonly requests: RequestNetwork
   abstract readonly nodes: readonly { recordPermanentEnd(name: NodeId): void }[]
   /** Uncaught exceptions and unhandled rejections in production code. */

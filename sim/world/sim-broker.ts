@@ -142,6 +142,8 @@ export class SimBroker {
         logger,
         transport,
         gossip,
+        sharedMemory:
+          promotedReplica === undefined ? world.sharedMemory.of(workerIds.join(), clock) : undefined,
         storeSize,
         replication,
         promotedReplicas,

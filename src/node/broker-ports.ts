@@ -30,6 +30,7 @@ import type { Capacity } from '../../core/ports/capacity.ts'
 import type { CleanWillJournal } from '../../core/ports/storage/clean-will-journal.ts'
 import type { SeenJournal } from '../../core/ports/storage/seen-journal.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
+import type { SharedMemory } from '../../core/ports/shared-memory.ts'
 import type { Store } from '../../core/ports/storage/store.ts'
 import type { PromotedReplicas, StoreReplication } from '../../core/ports/replication/store-replication.ts'
 import type { TimelineMemory } from '../../core/ports/storage/timeline-memory.ts'
@@ -94,6 +95,8 @@ export interface BrokerPorts extends BasePorts {
   readonly heapBytes?: () => number
   readonly transport: PeerTransport
   readonly gossip: Gossip
+  /** Lets the workers of a machine share their Bloom filters. Absent on a standalone node and on a promoted replica. */
+  readonly sharedMemory?: SharedMemory | undefined
   readonly requests: MemberRequests
 }
 

@@ -17,7 +17,14 @@ function interestOf(
   onNewGeneration = (): void => {},
 ): LocalInterest {
   const local = { filters: () => [...filters] }
-  const components = { local, clock, onNewGeneration, publish: () => {}, batchIntervalMs: () => 20 }
+  const components = {
+    local,
+    clock,
+    onNewGeneration,
+    appliedByAll: () => Infinity,
+    publish: () => {},
+    batchIntervalMs: () => 20,
+  }
   const interest = new LocalInterest(components, 'test')
   for (const filter of filters) interest.change(filter, true)
   return interest

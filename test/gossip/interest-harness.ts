@@ -12,8 +12,10 @@ import type { Gossip, GossipListener } from '../../core/ports/gossip.ts'
 import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import type { RemoteNodeInterest } from '../../core/ports/remote-node-interest.ts'
 import type { LocalGroup, RemoteGroup, RemoteIndex } from '../../core/ports/routing.ts'
+import type { SharedMemory } from '../../core/ports/shared-memory.ts'
 import { hasWildcard } from '../../core/topic.ts'
 import { HashedRemoteIndex } from '../../routing/index/remote-index.ts'
+import { SharedTables } from '../../routing/index/shared-tables.ts'
 import { MemoryLogger } from '../mesh/mesh-harness.ts'
 
 /** The cluster's name, which seeds the hashes. */
@@ -177,12 +179,14 @@ export class InterestNode {
     this.address = { nodeId, incarnation, ...this.transport.self }
     this.#bus = world.bus.member(this.address.peerId)
     this.gossip = new LossyGossip(this.#bus)
+    const memory = world.memoryOf(nodeId, this.clock)
     this.exchange = new InterestExchange(
       {
         gossip: this.gossip,
         transport: this.transport,
         local: { filters: () => [...this.filters] },
         remote: this.index,
+        shared: memory && { memory, filters: new SharedTables(this.index.inner, memory) },
         clock: this.clock,
         logger: this.logger,
       },
@@ -243,6 +247,8 @@ export class InterestWorld {
   /** Applies to the nodes that join afterwards. */
   batchIntervalMs = 20
   alwaysRelays = false
+  /** With shared memory, only `match` of a node's index shows the borrowed Bloom filters. */
+  memoryOf: (nodeId: NodeId, process: ProcessClock) => SharedMemory | undefined = () => undefined
   readonly #nodes: InterestNode[] = []
   /** Exact filters that `seen` looks up, because a Bloom filter's contents cannot be enumerated. */
   readonly mentioned = new Set<string>()

@@ -7,7 +7,14 @@ function interestOf(filters: Set<string>, clock: VirtualClock): LocalInterest {
   const local = { filters: () => [...filters] }
   const ignore = (): void => undefined
   const interest = new LocalInterest(
-    { local, clock, publish: ignore, onNewGeneration: ignore, batchIntervalMs: () => 10 },
+    {
+      local,
+      clock,
+      publish: ignore,
+      appliedByAll: () => Infinity,
+      onNewGeneration: ignore,
+      batchIntervalMs: () => 10,
+    },
     'test',
   )
   for (const filter of filters) interest.change(filter, true)

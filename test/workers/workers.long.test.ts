@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { limits } from '../../core/limits.ts'
+import { preferredWorker } from '../../core/preferred-worker.ts'
 import type { SessionDetailsView, SessionPageView } from '../../src/schemas/admin/sessions.ts'
 import type { ModeEstimateView } from '../../src/schemas/admin/mode.ts'
 import type { SortedSessionsView } from '../../src/schemas/admin/sorted-sessions.ts'
@@ -236,6 +237,39 @@ describe('a node with workers', function () {
     const publisher = await connectClient('publisher')
     await publisher.publishThrough('news', 'again', { qos: 1 })
     for (const client of returned) assert.equal((await client.take('publish')).payload.toString(), 'again')
+  })
+
+  it('routes new subscriptions between the other workers while their relay is stopped, and after it is killed @ci', async () => {
+    await start(4)
+    const loans = async (): Promise<number[]> => {
+      const text = await (await fetch(`${node.adminUrl}/metrics`)).text()
+      return Array.from(text.matchAll(/^grapevine_routing_borrowed_filters\S* (\d+)/gm), match =>
+        Number(match[1]),
+      )
+    }
+    const untilShared = () => until(async () => (await loans()).toSorted().join() === '0,3,3,3')
+    await untilShared()
+    const relay = (await loans()).indexOf(0)
+    const relayPid = processTree(node.pid)[1 + relay]!
+    const others = names(40).filter(name => preferredWorker(name, 4) !== relay)
+    const connected = await Promise.all(others.slice(0, 9).map(name => connectClient(name)))
+    const exchange = async (topic: string): Promise<void> => {
+      const [subscriber, ...publishers] = connected as [RawClient, ...RawClient[]]
+      await subscriber.subscribe(topic, { qos: 0 })
+      for (const publisher of publishers) publisher.publish(topic, 'x')
+      for (const _ of publishers) assert.equal((await subscriber.take('publish')).topic, topic)
+    }
+    await exchange('running')
+    process.kill(relayPid, 'SIGSTOP')
+    try {
+      await exchange('stopped')
+    } finally {
+      process.kill(relayPid, 'SIGKILL')
+    }
+    await exchange('killed')
+    await node.until(() => node.stderr.match(/"listeners":/g)?.length === 5)
+    await untilShared()
+    await exchange('restarted')
   })
 
   it('serves or closes every connection that was in transit to a worker that dies', async () => {

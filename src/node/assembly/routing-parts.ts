@@ -5,6 +5,7 @@ import { KeptInterest } from '../../../routing/index/kept-interest.ts'
 import { TrieLocalIndex } from '../../../routing/index/local-index.ts'
 import { HashedRemoteIndex } from '../../../routing/index/remote-index.ts'
 import { SharedGroups } from '../../../routing/index/shared-groups.ts'
+import { SharedTables } from '../../../routing/index/shared-tables.ts'
 import { SharedTickets } from '../../../routing/index/shared-tickets.ts'
 import { LocalRouter } from '../../../routing/local-router.ts'
 import { MeshRouter } from '../../../routing/mesh-router.ts'
@@ -30,6 +31,7 @@ export function assembleRouting(
   const localIndex = new TrieLocalIndex(secret)
   const remoteIndex = new HashedRemoteIndex(cluster, secret)
   const keptInterest = new KeptInterest(remoteIndex)
+  const { sharedMemory: memory } = ports
   const interest = new InterestExchange(
     {
       gossip,
@@ -41,6 +43,7 @@ export function assembleRouting(
       registration: () => coordinator.presence.registration,
       local: localIndex,
       remote: keptInterest,
+      shared: memory && { memory, filters: new SharedTables(remoteIndex, memory) },
     },
     { ...options.routing, cluster },
   )

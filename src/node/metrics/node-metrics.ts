@@ -314,10 +314,19 @@ export function nodeMetrics(broker: CoreParts, unlinkedCount: () => number): Met
     ),
     gauge(
       'routing_remote_table_bytes',
-      "Bytes of the tables of other nodes' exact filters.",
+      "Bytes of the tables of other nodes' exact filters, apart from those borrowed from another worker.",
       () => remoteIndex.tableBytes,
     ),
+    gauge(
+      'routing_borrowed_filters',
+      'Members whose Bloom filter this worker reads from memory that another worker writes.',
+      () => interest.sharing?.borrower.loanCount ?? 0,
+    ),
     ...counters(() => interest.stats, {
+      deltasCovered: [
+        'gossip_deltas_covered',
+        'Batches of subscription changes that this worker applied and acknowledged for another worker, counted once for each.',
+      ],
       repairs: [
         'gossip_repairs',
         "Times a peer's interest was pulled because changes were lost, checksums differed or the peer rebuilt its Bloom filter.",

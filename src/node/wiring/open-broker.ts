@@ -14,6 +14,7 @@ import type { Listener } from '../../listeners/listener.ts'
 import { meshMetrics } from '../../mesh/mesh-metrics.ts'
 import type { OtlpSpanExporter } from '../../observability/otlp-span-exporter.ts'
 import { compileRules } from '../../rules/pipeline/rule-set.ts'
+import { loadSharedMemory } from '../../system/shared-memory.ts'
 import { Webhooks, type WebhooksPorts } from '../../webhooks/webhooks.ts'
 import { heapGrowthMetric } from '../../listeners/nursery.ts'
 import { AdmissionControl } from '../admission/admission-control.ts'
@@ -109,6 +110,7 @@ export async function openBroker(
       promotedReplicas: replication?.promotedReplicas,
       transport: mesh.transport,
       gossip: mesh.gossip,
+      sharedMemory: isStandalone ? undefined : loadSharedMemory(),
       requests: webhooks.otherRequests,
       ...(spanExporter && { spanExporter }),
       connectors: {

@@ -29,6 +29,7 @@ class WriterHarness {
           this.announced.set(sequence, this.local.summary().exactChecksum)
           this.writer.add(messages)
         },
+        appliedByAll: () => Infinity,
         onNewGeneration: () => this.writer.renew(),
         batchIntervalMs: () => 20,
       },

@@ -128,7 +128,14 @@ export class ForwardingNode {
     this.transport = network.transport(nodeId)
     const stats = createInterestStats()
     this.#relay = new MachineRelay(
-      { transport: this.transport, clock, stats, isClusterBusy: () => false, onApplied: () => {} },
+      {
+        transport: this.transport,
+        clock,
+        stats,
+        isClusterBusy: () => false,
+        cover: () => undefined,
+        onAcknowledged: () => {},
+      },
       relays,
     )
     this.#relay.start(nodeId, incarnation)
