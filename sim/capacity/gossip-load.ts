@@ -6,10 +6,11 @@ import {
   streamIntervalMs,
 } from '../../gossip/deltas/delta-spreader.ts'
 import { usesRelay } from '../../gossip/relay/machine-relay.ts'
+import { TOPIC_BUCKETS } from '../../gossip/sharing/control-block.ts'
 import { EXACT_CHANGE_BYTES } from '../../gossip/wire/delta-codec.ts'
 import { limits } from '../../core/limits.ts'
 import { throttledBatches } from './batching.ts'
-import type { Workload } from './capacity-plan.ts'
+import { nodeSubscriptions, type Workload } from './capacity-plan.ts'
 import type { CoordinationLoad } from './coordination-load.ts'
 import type { MemberRates } from './member-rates.ts'
 import { wireBytes } from './wire-sizes.ts'
@@ -31,10 +32,15 @@ export interface GossipLoad {
   readonly sharesWrites: boolean
   /** True if deltas and flush rounds travel through each machine's relay. */
   readonly isRelayed: boolean
+  /** The share of its peers' deltas that a worker other than the relay gets. The relay covers the rest (PROTOCOL 8.9). */
+  readonly uncoveredShare: number
 }
 
 /** Assumed transmissions of each gossip message per node: the gossipsub mesh degree `D` in gossipsub-tuning.ts. */
 const GOSSIP_COPIES_PER_NODE = 2
+
+/** The mean time for which a retained message stays marked: until the end of its epoch, and of the next one. */
+const MARKED_SECONDS = 3.5
 
 /** Returns the filters per second that are added to or removed from a member's interest, in the whole cluster. */
 export function interestChanges(
@@ -79,5 +85,17 @@ export function gossipLoad(rates: MemberRates): GossipLoad {
     batchBytes,
     sharesWrites: isClusterBusy && intervalMs === streamMs,
     isRelayed,
+    uncoveredShare: isByGossip || siblings === 0 ? 1 : markedShare(rates, batches && changes / batches),
   }
+}
+
+/** Returns the share of deltas that add a hash which collides with that of a recent retained message. Half of all changes are additions. */
+function markedShare({ workload, retainedPublishes }: MemberRates, changesPerDelta: number): number {
+  const marks = retainedPublishes * MARKED_SECONDS * (1 + nodeSubscriptions(workload).deviceShapes)
+  return 1 - Math.exp((-marks / TOPIC_BUCKETS) * (changesPerDelta / 2))
+}
+
+/** Returns the share of its peers' deltas that the member gets and applies. */
+export function receivedShare(rates: MemberRates): number {
+  return rates.role === 'relay' ? 1 : gossipLoad(rates).uncoveredShare
 }

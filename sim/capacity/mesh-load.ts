@@ -3,7 +3,7 @@ import { RELAY_INTERVAL_MS } from '../../gossip/relay/machine-relay.ts'
 import { flushIntervalMs } from '../../routing/forward/flush-rounds.ts'
 import { WRITTEN_NOTICE_MS } from '../../src/storage/replication/replication-frames.ts'
 import { throttledBatches, tickedBatches } from './batching.ts'
-import { gossipLoad } from './gossip-load.ts'
+import { gossipLoad, receivedShare } from './gossip-load.ts'
 import { turnMsOf, type MemberRates } from './member-rates.ts'
 import {
   MIGRATION,
@@ -106,10 +106,20 @@ function retainedLoad(rates: MemberRates): LinkLoad {
 function deltaLoad(rates: MemberRates): LinkLoad {
   const { way, batches, batchBytes, sharesWrites, isRelayed } = gossipLoad(rates)
   if (way === 'gossip') return toEachPeer(rates, batches, batches, batches * wireBytes.applied)
-  const writes = sharesWrites ? batches : 2 * batches
+  const deltas = batches * (isRelayed ? receivedShare(rates) : exchangedShare(rates))
+  const writes = sharesWrites ? deltas : 2 * deltas
   // Relays merge the acknowledgements of a machine's workers.
-  const acknowledgements = isRelayed ? batches / (rates.siblings + 1) : batches
-  return toEachPeer(rates, batches + acknowledgements, writes, batches * (batchBytes + wireBytes.applied))
+  const acknowledgements = isRelayed ? batches / (rates.siblings + 1) : deltas
+  return toEachPeer(rates, deltas + acknowledgements, writes, deltas * (batchBytes + wireBytes.applied))
+}
+
+/** Returns the deltas that a member streams or is streamed, relative to one for each peer in each direction. Its own go to the relays. */
+function exchangedShare(rates: MemberRates): number {
+  const { role, siblings, remotePeers } = rates
+  if (siblings === 0) return 1
+  const relays = remotePeers / (siblings + 1) + (role === 'relay' ? 0 : 1)
+  const passedOn = role === 'relay' ? (gossipLoad(rates).uncoveredShare * siblings) / 2 : 0
+  return (relays / (remotePeers + siblings) + receivedShare(rates) + passedOn) / 2
 }
 
 function transferLoad(rates: MemberRates): LinkLoad {
@@ -147,12 +157,13 @@ function relayLoad(rates: MemberRates): LinkLoad {
 /** Returns the records per second that a member passes on as a relay, or writes to acknowledge its peers' deltas. */
 export function relayedRecords(rates: MemberRates): number {
   const { role, siblings, remotePeers } = rates
-  const { isRelayed, batches } = gossipLoad(rates)
+  const { isRelayed, batches, uncoveredShare } = gossipLoad(rates)
   if (!isRelayed) return 0
   // For each sibling and peer, a relay passes on the peer's request, the sibling's response and the peer's response.
-  // The peers' acknowledgements arrive merged by machine.
-  const perPair = 3 * flushRounds(rates) + (2 + 1 / (siblings + 1)) * batches
-  return (remotePeers + siblings) * batches + (role === 'relay' ? siblings * remotePeers * perPair : 0)
+  // The peers' acknowledgements arrive merged by machine, and a covered delta causes no record.
+  const perPair = 3 * flushRounds(rates) + (2 * uncoveredShare + 1 / (siblings + 1)) * batches
+  const acknowledgements = (remotePeers + siblings) * batches * receivedShare(rates)
+  return acknowledgements + (role === 'relay' ? siblings * remotePeers * perPair : 0)
 }
 
 /** Returns the requests per second that a member sends to all its peers. */

@@ -3,7 +3,7 @@ import { FLEET_TURN_MS } from '../../core/coalescing-policy.ts'
 import type { ConstantName, Constants } from '../constants/constants.ts'
 import { tickedBatches } from './batching.ts'
 import { durableHops, durablePerSecondHere } from './durable-load.ts'
-import { gossipLoad } from './gossip-load.ts'
+import { gossipLoad, receivedShare } from './gossip-load.ts'
 import { clientInputs, clientRequests, coalescingMsOf, turnMsOf, type MemberRates } from './member-rates.ts'
 import { meshLoad, relayedRecords, total, type LinkLoad } from './mesh-load.ts'
 import { MIGRATION, replicationLoad, watermarksOf } from './replication-load.ts'
@@ -193,13 +193,16 @@ export function clientPackets(rates: MemberRates): number {
 }
 
 function subscriptionChanges(rates: MemberRates): Operations {
-  const { way, copiesPerSecond } = gossipLoad(rates)
+  const { way, copiesPerSecond, batches } = gossipLoad(rates)
+  // The relay's check of a delta for one sibling is charged like two changes.
+  const checks = rates.role === 'relay' ? 2 * batches * rates.siblings : 0
   const gossiped = way === 'gossip' ? copiesPerSecond : 0
   return {
     // A SUBSCRIBE is charged like an unbatched QoS 1 message.
     'node.cpuUsPerPublishAlone': rates.subscribes,
     'node.cpuUsPerKeptAlone': rates.subscribes,
-    'node.cpuUsPerAppliedChange': rates.changes * (rates.remotePeers + rates.siblings),
+    'node.cpuUsPerAppliedChange':
+      (rates.changes * receivedShare(rates) + checks) * (rates.remotePeers + rates.siblings),
     'gossip.cpuUsPerSend': gossiped,
     'gossip.cpuUsPerReceive': gossiped,
   }

@@ -4,6 +4,7 @@
  */
 import { bloomBitsFor, falsePositiveRate } from '../../gossip/bloom-sizing.ts'
 import { bloomTableBytes } from '../../routing/index/bloom-table.ts'
+import { sharedTableWidths } from '../../routing/index/shared-tables.ts'
 import { limits } from '../../core/limits.ts'
 import { OVERHEAD_BYTES } from '../../src/mqtt/retained/stored-payloads.ts'
 import { writeBufferBytesFor } from '../../src/storage/write-buffer.ts'
@@ -78,6 +79,7 @@ export interface NodeMemory {
   readonly wills: number
   readonly kernel: number
   readonly subscriptions: number
+  /** With several workers, a share of the machine's Bloom filters. */
   readonly remoteTable: number
   readonly remotePatterns: number
   readonly ownFilter: number
@@ -127,7 +129,7 @@ export function nodeMemory(plan: CapacityPlan, structures: Structures, constants
     queued: queued * (workload.messageBytes + values['node.bytesPerQueuedMessage'].value),
     durable: durableMemory(workload, constants),
   }
-  // A promoted replica is a second broker whose sessions are all offline. Each worker may host one.
+  // A promoted replica is a second broker whose sessions are all offline. Each worker may host one. It shares no Bloom filters.
   const promoted = clients * persistentShare * offlineSessionBytes + sumOf(broker) - broker.queued
   // The constants are sizes after a collection. This reserve lets the heap grow by half in a storm; it grows further only into spare
   // memory.
@@ -137,12 +139,17 @@ export function nodeMemory(plan: CapacityPlan, structures: Structures, constants
     process: memory.processMb * 1e6 + garbage + 2 * (writeBufferBytesFor(retained) - writeBufferBytesFor(0)),
     ...sessions,
     ...broker,
+    ...(workers > 1 && { remoteTable: machineTableBytes(structures.bits, nodes) / workers }),
     deduplication: nodes * limits.seenNumbersMax * Uint32Array.BYTES_PER_ELEMENT,
     failover: survivors === 0 ? 0 : promoted + (sumOf(sessions) + broker.queued) / survivors,
     // This is the mean of a machine's workers. Payloads are on disk, and recently written or requested ones are also cached.
     retained:
       (retained * values['node.bytesPerRetained'].value) / workersPerIndex(plan) + retainedCaches(workload),
   }
+}
+
+function machineTableBytes(bits: number, members: number): number {
+  return sumOf(sharedTableWidths(members)) * 2 ** (bits - 3)
 }
 
 export function sumOf(parts: object): number {
