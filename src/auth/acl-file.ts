@@ -133,6 +133,7 @@ export async function aclFileFault(path: string, context: AclContext): Promise<s
 function check({ filter, permission, isPattern, user }: AclLine, line: number, warnings: AclWarnings): void {
   const isAllowed = permission !== 'deny'
   warnings.checkTopic(line, filter, isAllowed)
+  if (!isAllowed) warnings.checkReadDenial(line, filter, true)
   if (isPattern ? filter.includes('%u') : user !== undefined) warnings.checkUse(line, isAllowed)
   if (!isPattern && user !== undefined) warnings.checkUser(line, user, isAllowed)
   if (!isPattern && MOSQUITTO_PLACEHOLDER.test(filter))

@@ -72,6 +72,19 @@ export class AclWarnings extends LineNotes {
       )
   }
 
+  /** Call for a rule that denies reading. If it denies publishing too, it still has an effect on the topics below a queue or group. */
+  checkReadDenial(line: number, filter: string, deniesPublishing: boolean): void {
+    const [root, name = '', level] = filter.split('/')
+    const isGroup = name.includes('@')
+    const isPartOfQueue = level === undefined ? isGroup : !deniesPublishing && (isGroup || level !== '#')
+    if ((root === '$stream' && name !== '') || (root === '$queue' && isPartOfQueue))
+      this.addIneffective(
+        line,
+        false,
+        'read access to $queue/NAME covers all messages of the queue, its consumer groups and its stream; deny $queue/NAME instead',
+      )
+  }
+
   /** Call for a rule that depends on the user name. */
   checkUse(line: number, isAllowed: boolean): void {
     if (this.context.hasUnverifiedNames !== true) return

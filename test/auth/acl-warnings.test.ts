@@ -293,3 +293,33 @@ describe('the check of a role', () => {
     )
   })
 })
+
+describe('a denial that queues would ignore', () => {
+  const REMEDY = /deny \$queue\/NAME instead/
+  const conf = (action: string, topic: string, ...expected: RegExp[]): void =>
+    itWarns('emqx', `{deny, all, ${action}, ["${topic}"]}.\n{allow, all}.`, OPEN, ...expected)
+  const faultOf = (action: string, topic: string): string | undefined =>
+    roleRecordFault({ acl: [{ permission: 'deny', action, topic }] })
+
+  for (const topic of ['$stream/orders', '$stream/#', '$queue/orders@billing']) {
+    itWarns('mosquitto', `pattern read $queue/#\npattern deny ${topic}`, OPEN, REMEDY)
+    conf('all', topic, REMEDY)
+  }
+
+  for (const topic of ['$queue/orders@billing/#', '$queue/orders/shop/+']) {
+    conf('subscribe', topic, REMEDY)
+    itWarns('mosquitto', `pattern readwrite $queue/#\npattern deny ${topic}`, OPEN)
+  }
+
+  it('is refused in a role, unless the rule also denies publishing to the queue', () => {
+    assert.match(faultOf('subscribe', '$queue/orders@billing/#') ?? '', REMEDY)
+    assert.match(faultOf('all', 'eq $stream/orders') ?? '', REMEDY)
+    assert.equal(faultOf('all', '$queue/orders@billing/#'), undefined)
+    assert.equal(faultOf('publish', '$stream/#'), undefined)
+  })
+
+  it('is not a denial for the queue itself', () => {
+    for (const topic of ['$queue/orders', '$queue/orders/#', '$queue/+', '$queue/#'])
+      assert.equal(faultOf('subscribe', topic), undefined)
+  })
+})

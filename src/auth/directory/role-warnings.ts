@@ -46,7 +46,10 @@ function check(acl: readonly unknown[], role?: string): AclWarnings {
         if (entry.action.startsWith('publish') && !isAllowed) warnings.checkTopic(line, topic, isAllowed)
         continue
       }
-      warnings.checkTopic(line, isExact ? topic.slice(3) : topic, isAllowed)
+      const filter = isExact ? topic.slice(3) : topic
+      warnings.checkTopic(line, filter, isAllowed)
+      if (!isAllowed && rule.action !== 'publish')
+        warnings.checkReadDenial(line, filter, rule.action === 'all')
       if (role === 'anonymous' && topic.includes('${username}'))
         warnings.add(
           line,

@@ -151,14 +151,18 @@ class AclConf {
       throw new TermError(term, 'expected {allow | deny, WHO, ACTION, [TOPIC, …]} or {allow | deny, all}')
     const isAllowed = atomOf(permission) === 'allow'
     if (!isAllowed && atomOf(permission) !== 'deny') throw new TermError(term, 'expected allow or deny')
+    const clients = this.#who(who, isAllowed)
+    const actions = this.#actions(action, isAllowed)
     return {
       isAllowed,
-      who: this.#who(who, isAllowed),
-      actions: this.#actions(action, isAllowed),
+      who: clients,
+      actions,
       topics:
         atomOf(topics) === 'all'
           ? [{ filter: '#', dollarTopics: isAllowed ? 'foreign' : 'all' }]
-          : this.#itemsOf(topics, 'topics', isAllowed).flatMap(topic => this.#topic(topic, isAllowed) ?? []),
+          : this.#itemsOf(topics, 'topics', isAllowed).flatMap(
+              topic => this.#topic(topic, isAllowed, actions) ?? [],
+            ),
     }
   }
 
@@ -230,7 +234,7 @@ class AclConf {
   }
 
   /** Returns undefined if an unsupported placeholder keeps the topic from matching. */
-  #topic(term: Term, isAllowed: boolean): TopicSpec | undefined {
+  #topic(term: Term, isAllowed: boolean, actions = 0): TopicSpec | undefined {
     const text = tagOf(term) === 'eq' ? `eq ${textOf(operandOf(term) ?? term)}` : textOf(term)
     const isExact = text.startsWith('eq ')
     const filter = isExact
@@ -239,6 +243,8 @@ class AclConf {
     const fault = topicFilterFault(filter, Infinity)
     if (fault !== undefined) throw new TermError(term, `the topic ${JSON.stringify(filter)} ${fault}`)
     this.#warnings.checkTopic(term.line, filter, isAllowed)
+    if (!isAllowed && (actions & READ) !== 0)
+      this.#warnings.checkReadDenial(term.line, filter, actions !== READ)
     const literal = isExact ? filter : filter.replace(PLACEHOLDER, '')
     if (MOSQUITTO_PLACEHOLDER.test(literal) || literal.includes('${'))
       this.#warnings.addIneffective(
