@@ -120,5 +120,10 @@ export interface PublishOrigin extends LoginFacts {
   /** Set if the publisher wants to know what the hook and the rules do with its message. */
   readonly observer?: PublishObserver | undefined
   /** The session of a connected client. */
-  readonly session?: (Subscriber & { readonly queueDeliveries: QueueDeliveries | undefined }) | undefined
+  readonly session?:
+    | (Subscriber & {
+        readonly queueDeliveries: QueueDeliveries | undefined
+        mayRead(topic: string): boolean
+      })
+    | undefined
 }

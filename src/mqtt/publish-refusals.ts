@@ -36,6 +36,7 @@ export const refusals = {
   queueTooSmall: failure(reason.quotaExceeded, 'the message is larger than the maxBytes of its queue'),
   queueUnknown: failure(reason.topicNameInvalid, 'the queue does not exist; create it first'),
   reservedQueueTopic: refusal(reason.topicNameInvalid, 'a $queue/ topic must not end with /$grown'),
+  deniedAck: refusal(reason.notAuthorized, 'acknowledging a message requires read access to its queue'),
   closedQueue: refusal(
     reason.notAuthorized,
     'the topic belongs to the queue of a connector, or to a default dead-letter queue',

@@ -5,7 +5,13 @@
 import type { MessageRef, QueueDeclaration } from '../../../core/ports/queues.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { isDefaultDeadLetters } from '../../../core/queues/dead-letter-queue.ts'
-import { isResizeMarkerTopic, topicAckOf, queueBase, queueOfTopic } from '../../../core/queues/queue-names.ts'
+import {
+  aclTopicOf,
+  isResizeMarkerTopic,
+  topicAckOf,
+  queueBase,
+  queueOfTopic,
+} from '../../../core/queues/queue-names.ts'
 import { reason } from '../../mqtt/reason-codes.ts'
 import { packetType } from '../../mqtt/wire/packet-types.ts'
 import { encodeUserProperty, userPropertiesNamed } from '../../mqtt/wire/properties.ts'
@@ -39,10 +45,15 @@ export function isClosedToClients(queue: QueueDeclaration | undefined): boolean 
   return queue?.connector !== undefined || isDefaultDeadLetters(queue)
 }
 
+/** Message ids are consecutive, so a former consumer could otherwise remove messages that nobody has received. */
+function mayConsume({ session, source }: PublishOrigin, queue: string): boolean {
+  return session?.mayRead(aclTopicOf(queue)) ?? (source.kind === 'admin' || source.kind === 'embedded')
+}
+
 export function handleTopicAck(
   declarations: QueueRecords,
   connector: QueueConnections,
-  { session }: PublishOrigin,
+  origin: PublishOrigin,
   { topic, properties }: Pick<Publication, 'topic' | 'properties'>,
 ): Refusal | 'handled' | undefined {
   if (isClosedToClients(declarations.get(queueOfTopic(topic)))) return refusals.closedQueue
@@ -56,10 +67,11 @@ export function handleTopicAck(
   // Without `ackTopics`, PUBACK settles the message.
   if (declarations.get(name)?.ackTopics !== true) return ack === 'ack' ? 'handled' : refusals.invalidAck
   const messageId = named(MESSAGE_PROPERTY)
-  const held = session?.queueDeliveries
+  const held = origin.session?.queueDeliveries
   if (held instanceof SessionDeliveries && held.settleByTopic(messageId, codes[ack])) return 'handled'
   const [, position, queueId] = MESSAGE_ID.exec(messageId) ?? []
   if (ack !== 'ack' || queueId === undefined) return refusals.invalidAck
+  if (!mayConsume(origin, name)) return refusals.deniedAck
   connector.finished(name, { queueId, position: Number(position) })
   return 'handled'
 }
