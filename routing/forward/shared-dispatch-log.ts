@@ -27,6 +27,8 @@ const SEPARATOR = '\0'
 const DIGEST_MARK = '#'
 /** Up to this length a list grows by copying, because `push` would reserve as many slots again. */
 const COPIED_MAX = 16
+/** A message has a record for each of its groups, and records that are not interned take about 100 bytes each. */
+const RECORDS_MAX = 16 * limits.seenIdsKeptMax
 const INTERNED_MAX = 256
 const VERBATIM_LENGTH_MAX = 256
 
@@ -41,6 +43,7 @@ export class SharedDispatchLog {
   readonly #interned = new Map<string, SharedDispatch>()
   /** The new ids of the messages that earlier incarnations moved, by `moveKey`. */
   readonly #restoredMoves = new Map<string, MessageId>()
+  #recordCount = 0
 
   constructor(journal: Pick<SeenJournal, 'rememberShared'>) {
     this.#journal = journal
@@ -109,7 +112,22 @@ export class SharedDispatchLog {
     else if (!Array.isArray(earlier)) this.#shares.set(name, [earlier, share])
     else if (earlier.length < COPIED_MAX) this.#shares.set(name, earlier.concat(share))
     else earlier.push(share)
-    evictOldest(this.#shares, limits.seenIdsKeptMax)
+    this.#recordCount++
+    if (this.#fullness > 1) this.#evict()
+  }
+
+  /** The used share of the limit that is closer. */
+  get #fullness(): number {
+    return Math.max(this.#shares.size / limits.seenIdsKeptMax, this.#recordCount / RECORDS_MAX)
+  }
+
+  /** Evicts in batches, as `evictOldest` does. */
+  #evict(): void {
+    for (const [name, shares] of this.#shares) {
+      if (this.#fullness <= 255 / 256) return
+      this.#shares.delete(name)
+      this.#recordCount -= Array.isArray(shares) ? shares.length : 1
+    }
   }
 }
 

@@ -91,3 +91,14 @@ describe('SharedDispatchLog', () => {
     assert.deepEqual(log.restoredMove(movedFrom, target), { target, nodeId: 'b', id })
   })
 })
+
+describe('SharedDispatchLog with many groups', () => {
+  it('forgets the oldest messages once they have about a million records in total', () => {
+    const log = new SharedDispatchLog({ rememberShared: () => undefined })
+    const targets = Array.from({ length: 100 }, (_, i) => ({ group: `g${i}`, filter: 't' }))
+    const recordsOf = (number: number): number => log.of({ incarnation: 1, number }, []).length
+    for (let number = 1; number <= 11_000; number++)
+      for (const target of targets) log.note({ incarnation: 1, number }, target, 'a', false)
+    assert.deepEqual([1, 1000, 11_000].map(recordsOf), [0, 100, 100])
+  }).timeout(30_000)
+})
