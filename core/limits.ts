@@ -287,6 +287,8 @@ export const limits = {
   barrierWaitsMax: 250_000,
   /** How long the `settled` barrier waits for confirmations once they are due (PROTOCOL 1.4). SUBACK then follows anyway. */
   settledMs: 200,
+  /** For this long after a suspension, `settled` also waits for the members without a link, which are probably about to reconnect. */
+  relinkMs: 5000,
 
   /** Size of a value in the coordination store; larger writes are refused. */
   coordinationValueBytesMax: 64 * 1024,

@@ -26,6 +26,8 @@ interface Wait {
   /** The sequence that members must apply; undefined until the awaited changes have been numbered. */
   sequence: number | undefined
   timer: Timer | undefined
+  /** True if the timeout has passed, but `expectLinks` prolongs the wait. */
+  isOverdue: boolean
   isOver: boolean
 }
 
@@ -43,6 +45,8 @@ export class AppliedTracker {
   #unnumbered: Wait[] = []
   /** Coalesces all acknowledgements of an event loop turn into one `#advance`. */
   readonly #advanceSoon: () => void
+  /** Set while `settled` barriers wait for unlinked members too. */
+  #relinking: Timer | undefined
   #unseen = 0
   #batches: Batch[] = []
   #busyAtMs = -Infinity
@@ -75,6 +79,19 @@ export class AppliedTracker {
   linkDown(nodeId: NodeId): void {
     this.#unlinked.add(nodeId)
     this.#advanceSoon()
+  }
+
+  /**
+   * Makes `settled` barriers wait for all members, for `limits.relinkMs`. After a suspension, members without a link are most likely
+   * running, and would acknowledge messages by this node's old routes.
+   */
+  expectLinks(): void {
+    this.#relinking?.cancel()
+    this.#relinking = this.#clock.schedule(limits.relinkMs, () => {
+      this.#relinking = undefined
+      this.#advance()
+      for (const wait of this.#waits.settled) if (wait.isOverdue) this.#end(wait, false)
+    })
   }
 
   /** Sets the number of unseen nodes: non-members that may still be routing messages, but apply none of this node's changes. */
@@ -117,7 +134,7 @@ export class AppliedTracker {
     done: (isApplied: boolean) => void,
   ): void {
     const waits = this.#waits[level]
-    const wait: Wait = { level, timeoutMs, done, sequence, timer: undefined, isOver: false }
+    const wait: Wait = { level, timeoutMs, done, sequence, timer: undefined, isOverdue: false, isOver: false }
     if (waits.size >= limits.barrierWaitsMax) return this.#end(wait, false)
     // With no member to wait for, even a change without a sequence number counts as applied.
     if ((sequence ?? Number.MAX_SAFE_INTEGER) <= this.appliedBy(level)) return this.#end(wait, true)
@@ -129,6 +146,7 @@ export class AppliedTracker {
 
   /** Times out all barriers now, while their callbacks can still write to the journal. */
   stop(): void {
+    this.#relinking?.cancel()
     this.#unnumbered = []
     for (const waits of Object.values(this.#waits)) for (const wait of waits) this.#end(wait, false)
   }
@@ -148,7 +166,10 @@ export class AppliedTracker {
   #begin(wait: Wait, sequence: number): void {
     wait.sequence = sequence
     const startTimeout = (): void => {
-      wait.timer = this.#clock.schedule(wait.timeoutMs, () => this.#end(wait, false))
+      wait.timer = this.#clock.schedule(wait.timeoutMs, () => {
+        if (wait.level === 'settled' && this.#relinking !== undefined) wait.isOverdue = true
+        else this.#end(wait, false)
+      })
     }
     const graceMs = this.#graceMs()
     if (graceMs === 0) startTimeout()
@@ -203,7 +224,8 @@ export class AppliedTracker {
     if (level === 'settled') {
       let least = Infinity
       for (const [nodeId, sequence] of this.#applied) {
-        if (sequence < least && !this.#unlinked.has(nodeId)) least = sequence
+        if (sequence < least && (this.#relinking !== undefined || !this.#unlinked.has(nodeId)))
+          least = sequence
       }
       return least
     }

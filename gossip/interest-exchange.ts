@@ -8,7 +8,6 @@ import type {
   RemoteInterestStatus,
   RouteBarrier,
 } from '../core/ports/routing.ts'
-import type { FeedLoad } from '../core/ports/subscription-mode.ts'
 import { AppliedReports } from './applied-reports.ts'
 import { AppliedTracker } from './applied-tracker.ts'
 import type { InterestDelta } from './wire/delta-codec.ts'
@@ -22,7 +21,6 @@ import type {
 } from './exchange-options.ts'
 import { OfflineInterest } from './offline-interest.ts'
 import { InterestFeeds } from './feeds/interest-feeds.ts'
-import { recordedBytes } from './feeds/feed-writer.ts'
 import { encodeApplied, encodeDigest, encodePull } from './wire/interest-frame-codec.ts'
 import { InterestInput, type OtherFrame } from './interest-input.ts'
 import { createInterestStats } from './interest-stats.ts'
@@ -270,6 +268,11 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.#tracker.setUnseen(count)
   }
 
+  /** Call when this node is suspended, and when it resumes. See `AppliedTracker.expectLinks`. */
+  expectLinks(): void {
+    this.#tracker.expectLinks()
+  }
+
   /** Treats every member's interest as unknown until it is pulled again. Used when the cluster may have continued without this node. */
   markStale(): void {
     for (const { remote } of this.#members.values()) remote.markStale()
@@ -308,18 +311,6 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     return [...this.#members.values()].map(({ remote }) => remote.status)
   }
 
-  /** Estimates the bytes that all members would occupy in the coordination store in `etcd` mode. */
-  recordedBytes(): number {
-    let bytes = recordedBytes(this.#local.size)
-    for (const { remote } of this.#members.values()) bytes += recordedBytes(remote.size)
-    return bytes
-  }
-
-  /** Estimates this member's writes in `etcd` mode. */
-  feedLoad(): FeedLoad {
-    return this.feeds.forecast.load(this.#local.size)
-  }
-
   stop(): void {
     this.#isStopped = true
     for (const { digests } of this.#members.values()) digests.stop()
@@ -334,11 +325,10 @@ export class InterestExchange implements InterestListener, RouteBarrier {
 
   #publish(messages: readonly Uint8Array[], lastSequence: number, changedAtMs: number): void {
     const { writesGossip, isEtcdPaused } = this.feeds
-    const { batchChanges: changes, batchHasPatterns: hasPatterns } = this.#local
+    const changes = this.#local.batchChanges
     this.sharing?.onPublished(messages)
     this.#countCovered()
-    if (writesGossip || isEtcdPaused)
-      this.#spreader.spread({ messages, changes, hasPatterns, lastSequence }, isEtcdPaused)
+    if (writesGossip || isEtcdPaused) this.#spreader.spread(messages, changes, lastSequence, isEtcdPaused)
     this.feeds.spread(messages, this.#tracker.isWaitingAlone(this.#spreader.quietMs))
     this.#tracker.batchSent(lastSequence, changedAtMs)
     this.feeds.forecast.add(messages, changes, changedAtMs)

@@ -62,8 +62,6 @@ export interface LocalInterestComponents {
 export class LocalInterest {
   /** Number of changes in the latest batch. */
   batchChanges = 0
-  /** True if the latest batch has changes of patterns. */
-  batchHasPatterns = false
   readonly #components: LocalInterestComponents
   readonly #hasher: TopicHasher
   readonly #patterns: PatternTable
@@ -399,7 +397,6 @@ export class LocalInterest {
     const { exact, patterns } = this.#applyPending()
     const firstSequence = this.sequence + 1
     this.batchChanges = exact.count + patterns.length
-    this.batchHasPatterns = patterns.length > 0
     this.sequence += this.batchChanges
     const generation = this.#generation
     const messages = encodeDeltas({ ...this.#self, firstSequence, generation, exact, patterns })

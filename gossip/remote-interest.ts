@@ -19,6 +19,7 @@ import { AddedFilters } from './added-filters.ts'
 import { applyExactChanges, type InterestDelta } from './wire/delta-codec.ts'
 import type { FeedState } from './feeds/feed-image.ts'
 import { HeldDeltas } from './deltas/held-deltas.ts'
+import { RETRY_MS_MAX } from './deltas/retry-delay.ts'
 import type { InterestPull, InterestSummary, RepairBegin, RepairPart } from './wire/interest-frame-codec.ts'
 import { IncomingRepair } from './incoming-repair.ts'
 import { PeerPatterns } from './peer-patterns.ts'
@@ -414,7 +415,9 @@ export class RemoteInterest {
       })
     if (this.#gapTimer !== undefined) return
     this.#components.stats.gaps++
-    this.#gapTimer = steppedTimeout(this.#components.clock, GAP_WAIT_MS, () => {
+    // A borrower's missing delta is probably at a slow relay.
+    const waitMs = GAP_WAIT_MS + (this.loan === undefined ? 0 : RETRY_MS_MAX)
+    this.#gapTimer = steppedTimeout(this.#components.clock, waitMs, () => {
       this.#gapTimer = undefined
       if (this.isSettled && !this.#held.isEmpty) this.#repair('a delta is missing')
     })

@@ -3,7 +3,7 @@
  * sends many deltas or is congested, or this node has sustained churn. Siblings (see `areSiblings`) always receive them over a link.
  *
  * Sending over the links is called streaming. While the cluster sends too many deltas for gossip, the batch interval grows with
- * its size, and a large cluster uses its relays instead. A delta without patterns is streamed only to the relay of a machine whose
+ * its size, and a large cluster uses its relays instead. A delta is streamed only to the relay of a machine whose
  * workers share their Bloom filters. A late delta is then repeated on another path; digests detect any other loss.
  */
 import { limits } from '../../core/limits.ts'
@@ -73,14 +73,6 @@ export function churnIntervalMs(
 
 function idOf({ remote }: MemberInterest): NodeId {
   return remote.peer.nodeId
-}
-
-/** Deltas that are sent together. */
-export interface DeltaBatch {
-  readonly messages: readonly Uint8Array[]
-  readonly changes: number
-  readonly hasPatterns: boolean
-  readonly lastSequence: number
 }
 
 export class DeltaSender {
@@ -186,8 +178,7 @@ export class DeltaSender {
     this.#recentDeltas += deltas
   }
 
-  spread(batch: DeltaBatch, linksOnly = false): void {
-    const { messages, changes, lastSequence } = batch
+  spread(messages: readonly Uint8Array[], changes: number, lastSequence: number, linksOnly = false): void {
     const { relay, members } = this.#components
     const all = [...members().values()]
     const siblings = all.filter(({ isSibling }) => isSibling)
@@ -204,13 +195,13 @@ export class DeltaSender {
       const { isClusterBusy } = this
       this.#recentDeltas++
       if (relay.isActive && message.length <= RELAYED_BYTES_MAX) this.#relay(message, all, lastSequence)
-      else if (isStreamed) this.#streamByMachine(message, all, batch)
+      else if (isStreamed) this.#streamByMachine(message, all, lastSequence)
       else if (isClusterBusy) {
-        this.#streamByMachine(message, all, batch)
+        this.#streamByMachine(message, all, lastSequence)
         this.#late.watch(lastSequence, all, this.#intervalMs(0, Infinity), () => this.#gossip(message))
       } else {
         this.#gossip(message)
-        this.#streamByMachine(message, siblings, batch)
+        this.#streamByMachine(message, siblings, lastSequence)
       }
     }
   }
@@ -220,14 +211,14 @@ export class DeltaSender {
     this.#components.gossip.publish(message) // a digest detects any loss
   }
 
-  #streamByMachine(message: Uint8Array, to: readonly MemberInterest[], batch: DeltaBatch): void {
+  #streamByMachine(message: Uint8Array, to: readonly MemberInterest[], lastSequence: number): void {
     const { relay } = this.#components
-    if (batch.hasPatterns || message.length > RELAYED_BYTES_MAX) return this.#stream(message, to)
+    if (message.length > RELAYED_BYTES_MAX) return this.#stream(message, to)
     const { relayed = [], direct = [] } = Object.groupBy(to, member =>
       relay.mayCover(idOf(member)) ? 'relayed' : 'direct',
     )
     this.#stream(message, direct)
-    if (relayed.length > 0) this.#relay(message, relayed, batch.lastSequence)
+    if (relayed.length > 0) this.#relay(message, relayed, lastSequence)
   }
 
   #relay(message: Uint8Array, to: readonly MemberInterest[], lastSequence: number): void {

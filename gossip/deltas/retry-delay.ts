@@ -2,7 +2,7 @@ import type { Clock } from '../../core/ports/clock.ts'
 import { RELAY_RETRY_MS } from '../relay/machine-relay.ts'
 
 /** A member that waits much longer for a delta requests a repair after the next digest. */
-const RETRY_MS_MAX = 750
+export const RETRY_MS_MAX = 750
 const ROUND_TRIPS = 3
 /** The mean round trip covers about this many batches. */
 const BATCHES = 8

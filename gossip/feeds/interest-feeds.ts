@@ -11,25 +11,30 @@ import { oncePerTurn } from '../../core/once-per-turn.ts'
 import type { InterestRecord, InterestRecords } from '../../core/ports/interest-records.ts'
 import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import { incarnationName } from '../../core/ports/subscription-mode.ts'
-import type { FeedPlan, FeedProgress, InterestFeedSwitch } from '../../core/ports/subscription-mode.ts'
+import type {
+  FeedLoad,
+  FeedPlan,
+  FeedProgress,
+  InterestFeedSwitch,
+} from '../../core/ports/subscription-mode.ts'
 import type { InterestDelta } from '../wire/delta-codec.ts'
 import { decodeLog, joinRecords, LOG_PREFIX } from '../wire/feed-codec.ts'
 import { DeltaComparison } from '../deltas/delta-comparison.ts'
 import type { ExchangeContext } from '../exchange-options.ts'
 import { FeedComparison } from './feed-comparison.ts'
 import { FeedForecast } from './feed-forecast.ts'
-import { FeedWriter } from './feed-writer.ts'
+import { FeedWriter, recordedBytes } from './feed-writer.ts'
 import type { LocalInterest } from '../local-interest.ts'
 import type { RemoteInterest } from '../remote-interest.ts'
 
 interface InterestFeedsComponents extends Omit<ExchangeContext, 'local'> {
   /** This node's id; undefined before its incarnation starts. */
   readonly nodeId: () => NodeId | undefined
-  readonly local: Pick<LocalInterest, 'repairFor' | 'checksums'>
+  readonly local: Pick<LocalInterest, 'repairFor' | 'checksums' | 'size'>
   readonly batchIntervalMs: number
   /** Called for each delta in a member's records while `FeedPlan.reads` includes `etcd`. */
   readonly take: (nodeId: NodeId, delta: InterestDelta) => void
-  readonly remoteOf: (nodeId: NodeId) => Pick<RemoteInterest, 'state' | 'isSettled'> | undefined
+  readonly remoteOf: (nodeId: NodeId) => Pick<RemoteInterest, 'state' | 'isSettled' | 'size'> | undefined
   /** Called when `needsChecksums` may have changed. */
   readonly onComparing: () => void
   /** Called when writes to etcd are paused, which drops the deltas that were queued for it. */
@@ -119,6 +124,18 @@ export class InterestFeeds implements InterestFeedSwitch {
   /** True while the member's stored snapshot is compared with its checksums in the index. */
   needsChecksums(nodeId: NodeId): boolean {
     return this.#members.get(nodeId)?.comparison instanceof FeedComparison
+  }
+
+  /** Estimates the bytes that all members would occupy in the coordination store in `etcd` mode. */
+  recordedBytes(): number {
+    const { local, remoteOf } = this.#components
+    const sizes = [...this.#members.keys()].flatMap(nodeId => remoteOf(nodeId)?.size ?? [])
+    return [local.size, ...sizes].reduce((sum, size) => sum + recordedBytes(size), 0)
+  }
+
+  /** Estimates this member's writes in `etcd` mode. */
+  feedLoad(): FeedLoad {
+    return this.forecast.load(this.#components.local.size)
   }
 
   /** Queues encoded deltas for the coordination store, if this node is writing there. See `FeedWriter.add`. */

@@ -9,7 +9,7 @@ import type { ExchangeContext } from '../exchange-options.ts'
 
 /** A relay collects records for this long, by destination. A write to a sibling costs half as much as one to another machine. */
 export const RELAY_INTERVAL_MS = { machines: 20, siblings: 10 }
-/** An unanswered request is then repeated directly. It is shorter than `GAP_WAIT_MS`, so that a lost delta causes no repair. */
+/** An unanswered request is then repeated directly. `RetryDelay` may choose a longer time for a delta. */
 export const RELAY_RETRY_MS = 150
 
 /** True if a busy cluster of this shape relays. `workers` is the mean number per machine, so it may be fractional. */
@@ -101,10 +101,9 @@ export class MachineRelay implements ControlRelay {
   }
 
   /** The relay of this machine; undefined if that is this member. */
-  get ownRelay(): PeerAddress | undefined {
-    return this.#self === undefined || this.#routes.isRelay
-      ? undefined
-      : this.#routes.self.machine.relay?.address
+  get ownRelay(): NodeId | undefined {
+    const { self, isRelay } = this.#routes
+    return isRelay ? undefined : self.machine.relay?.address.nodeId
   }
 
   /** True if `mayCover` holds for any peer. */

@@ -26,7 +26,7 @@ const headerWords = {
   /** The messages of all earlier epochs are stored on their members. */
   oldestEpoch: 4,
   /** The latest epoch whose messages may match any filter. */
-  unlistedEpoch: 5,
+  unhashedEpoch: 5,
 } as const
 const HEADER_WORDS = 16
 
@@ -42,7 +42,7 @@ const slotWords = {
   columnCount: 5,
   column: 6,
   /** The Bloom filter has the member's changes up to this sequence, and then holds `exactCount` filters. */
-  sequence: 7,
+  writtenSequence: 7,
   exactCount: 8,
   /** The relay has acknowledged the changes up to this sequence for the sibling, which may skip them. */
   coveredSequence: 9,
@@ -61,10 +61,10 @@ export type SlotWord = keyof typeof slotWords
 
 export class ControlBlock {
   readonly region: SharedRegion
-  readonly #header: Int32Array
+  #header: Int32Array
   /** By hash, the latest epoch in which the sibling has published a retained message that a filter with this hash matches. */
-  readonly #topics: Int32Array
-  readonly #slots: BigInt64Array
+  #topics: Int32Array
+  #slots: BigInt64Array
 
   private constructor(region: SharedRegion) {
     this.region = region
@@ -81,6 +81,13 @@ export class ControlBlock {
   static open(memory: SharedMemory, regionId: number): ControlBlock | undefined {
     const region = memory.open(regionId, BYTE_LENGTH)
     return region && new ControlBlock(region)
+  }
+
+  /** A later access throws, where one to the unmapped memory would crash the process. */
+  close(): void {
+    this.#header = this.#topics = new Int32Array(0)
+    this.#slots = new BigInt64Array(0)
+    this.region.close()
   }
 
   get(word: keyof typeof headerWords): number {
@@ -111,7 +118,7 @@ export class ControlBlock {
   mayHaveDeferred(hashes: readonly number[]): boolean {
     if (hashes.length === 0) return false
     const oldest = this.get('oldestEpoch')
-    if (this.get('unlistedEpoch') >= oldest) return true
+    if (this.get('unhashedEpoch') >= oldest) return true
     return hashes.some(hash => Atomics.load(this.#topics, hash & (TOPIC_BUCKETS - 1)) >= oldest)
   }
 }

@@ -3,7 +3,7 @@
  * worker, which first has to send the messages (PROTOCOL 10.7).
  *
  * Messages are marked with an epoch number, so that one write expires all marks of an epoch. Invariant: until its members have stored a
- * deferred message, every control block has an unexpired mark for each hash that matches it, or an unexpired `unlistedEpoch`.
+ * deferred message, every control block has an unexpired mark for each hash that matches it, or an unexpired `unhashedEpoch`.
  */
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { SharedFilters } from '../../core/ports/shared-filters.ts'
@@ -50,7 +50,7 @@ export class DeferredTopics {
   /** Call when a member announces a wildcard summary, because earlier topics were not hashed for it. */
   markAll(): void {
     if (this.#blocks.size === 0) return
-    for (const block of this.#blocks) block.set('unlistedEpoch', this.#epoch)
+    for (const block of this.#blocks) block.set('unhashedEpoch', this.#epoch)
     this.#noteUse()
   }
 

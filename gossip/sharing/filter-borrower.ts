@@ -53,16 +53,17 @@ export class FilterBorrower implements BorrowedFilters {
     return this.#open.reduce((sum, { loans }) => sum + loans.size, 0)
   }
 
-  /** Opens the control block that a sibling has announced, unless it is open already. */
-  open(lender: Incarnation, regionId: number): void {
-    if (this.#byLender.get(lender)?.block.region.id === regionId) return
+  /** Opens the control block that a sibling has announced, unless it is open already. Returns false if that fails. */
+  open(lender: Incarnation, regionId: number): boolean {
+    if (this.#byLender.get(lender)?.block.region.id === regionId) return true
     const block = ControlBlock.open(this.#components.memory, regionId)
-    if (block === undefined) return
+    if (block === undefined) return false
     const covered = { deltas: block.get('coveredDeltas'), changes: block.get('coveredChanges') }
     const open = { block, loans: new Set<FilterLoan>(), version: 0, covered }
     this.#open.push(open)
     this.#byLender.set(lender, open)
     this.#components.deferred.addBlock(block)
+    return true
   }
 
   /** Forgets the lenders that are no longer members, and closes the blocks that are no longer needed. */
@@ -75,7 +76,7 @@ export class FilterBorrower implements BorrowedFilters {
     this.#open = needed
     for (const { block } of unused) {
       this.#components.deferred.deleteBlock(block)
-      block.region.close()
+      block.close()
     }
   }
 
@@ -87,7 +88,7 @@ export class FilterBorrower implements BorrowedFilters {
       const serial = block.read(slot, 'serial')
       if (serial === 0) continue
       const generation = block.read(slot, 'generation')
-      const sequence = block.read(slot, 'sequence')
+      const sequence = block.read(slot, 'writtenSequence')
       offers.set(block.read(slot, 'incarnation'), { block, slot, serial, generation, sequence })
     }
     return offers

@@ -46,6 +46,11 @@ export class FilterLender {
     this.#memory = memory
   }
 
+  /** True while `retainSiblings` has blocks left to free. */
+  get hasFormerBlocks(): boolean {
+    return this.#formerBlocks.length > 0
+  }
+
   /** Returns the id of the sibling's control block, which is created if necessary; undefined if there is no memory. */
   blockFor(incarnation: Incarnation): number | undefined {
     const existing = this.#siblings.get(incarnation)
@@ -70,7 +75,7 @@ export class FilterLender {
       this.#slots.some(offer => isReading(block, offer)) ? 'needed' : 'unused',
     )
     this.#formerBlocks = needed
-    for (const block of unused) block.region.close()
+    for (const block of unused) block.close()
   }
 
   /** Returns the progress of the incarnation's Bloom filter, if that is on offer. */
@@ -104,7 +109,7 @@ export class FilterLender {
     offer.state = { ...offer.state, sequence, exactCount }
     for (const { block, neededSequences } of this.#siblings.values()) {
       block.write(slot, 'exactCount', exactCount)
-      block.write(slot, 'sequence', sequence)
+      block.write(slot, 'writtenSequence', sequence)
       // The sibling marks a topic before it reads the version, so it either finds these hashes or has its mark found here.
       block.add('version', 1)
       if (
@@ -154,7 +159,14 @@ function isReading(block: ControlBlock, { slot, serial }: Offer): boolean {
 
 function show({ slot, serial, location, state }: Offer, { block, neededSequences }: Sibling): void {
   const { incarnation, generation, sequence, exactCount } = state
-  const words = { ...location, incarnation, generation, sequence, exactCount, coveredSequence: 0 }
+  const words = {
+    ...location,
+    incarnation,
+    generation,
+    writtenSequence: sequence,
+    exactCount,
+    coveredSequence: 0,
+  }
   for (const [word, value] of Object.entries(words)) block.write(slot, word as SlotWord, value)
   block.write(slot, 'serial', serial)
   block.set('slotCount', Math.max(block.get('slotCount'), slot + 1))

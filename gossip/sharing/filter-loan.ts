@@ -28,7 +28,7 @@ export class FilterLoan {
   /** The low halves of the hashes that the relay has not written yet, with the sequences of their deltas, earliest first. */
   readonly #pending = new Map<number, number>()
   /** Set while the relay lacks changes up to this sequence that are not in `#pending`. */
-  #unlistedSequence: number | undefined
+  #awaitedSequence: number | undefined
 
   private constructor(
     nodeId: NodeId,
@@ -79,7 +79,7 @@ export class FilterLoan {
 
   /** True while the member matches every topic; see `awaitSequence`. */
   get matchesAll(): boolean {
-    return this.#unlistedSequence !== undefined
+    return this.#awaitedSequence !== undefined
   }
 
   /** Call when this worker has acknowledged the changes up to `sequence`, or with -1 if that no longer holds. */
@@ -101,7 +101,7 @@ export class FilterLoan {
   /** Makes the member match every topic until the relay has written its changes up to `sequence`. */
   awaitSequence(sequence: number): void {
     this.#pending.clear()
-    this.#unlistedSequence = sequence
+    this.#awaitedSequence = sequence
     this.#onAhead(this)
   }
 
@@ -113,7 +113,7 @@ export class FilterLoan {
   /** Forgets what the relay has written meanwhile. Returns true if nothing is pending. */
   trim(): boolean {
     const written = this.#writtenSequence
-    if (written >= (this.#unlistedSequence ?? 0)) this.#unlistedSequence = undefined
+    if (written >= (this.#awaitedSequence ?? 0)) this.#awaitedSequence = undefined
     for (const [hash, sequence] of this.#pending) {
       if (sequence > written) break
       this.#pending.delete(hash)
@@ -127,6 +127,6 @@ export class FilterLoan {
   }
 
   get #writtenSequence(): number {
-    return this.block.read(this.#slot, 'sequence')
+    return this.block.read(this.#slot, 'writtenSequence')
   }
 }

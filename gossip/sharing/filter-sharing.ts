@@ -4,9 +4,8 @@
  * Every Bloom filter begins as a private copy, and returns to one whenever sharing fails. A review moves each towards shared memory. Large
  * Bloom filters take tens of milliseconds to copy, so a review copies one at most.
  */
-import type { Incarnation, NodeId } from '../../core/ids.ts'
+import type { NodeId } from '../../core/ids.ts'
 import type { Timer } from '../../core/ports/clock.ts'
-import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import type { LentCopy, SharedFilters } from '../../core/ports/shared-filters.ts'
 import type { SharedMemory } from '../../core/ports/shared-memory.ts'
 import type { ExchangeContext } from '../exchange-options.ts'
@@ -20,6 +19,7 @@ import { decodeInterestFrame, encodeOffers } from '../wire/interest-frame-codec.
 import { DeferredTopics } from './deferred-topics.ts'
 import { FilterBorrower, type DescribedOffer } from './filter-borrower.ts'
 import { FilterLender } from './filter-lender.ts'
+import type { FilterLoan } from './filter-loan.ts'
 
 /** The delay of a review after an event or a copy, and after one that found the relay behind or memory short. */
 const REVIEW_MS = 20
@@ -28,7 +28,7 @@ const RETRY_MS = 1000
 /** What a review has done about one Bloom filter. */
 type Step = 'none' | 'copied' | 'retry'
 
-interface SharingComponents extends Pick<ExchangeContext, 'clock' | 'transport'> {
+interface SharingComponents extends Pick<ExchangeContext, 'clock' | 'logger' | 'transport'> {
   readonly memory: SharedMemory
   readonly filters: SharedFilters
   readonly local: Pick<LocalInterest, 'summary' | 'segment'>
@@ -46,6 +46,9 @@ export class FilterSharing {
   #own: LentCopy | undefined
   /** The siblings that have been told of all offers, on their current link. */
   readonly #informed = new Set<MemberInterest>()
+  /** The id of the control block in each sibling's latest `offers` frame. */
+  readonly #announcedBlocks = new WeakMap<MemberInterest, number>()
+  #hasWarned = false
   #review: { readonly timer: Timer; readonly delayMs: number } | undefined
   #hasHadSiblings = false
   #isRunning = false
@@ -77,8 +80,8 @@ export class FilterSharing {
   }
 
   /** Handles a sibling's `offers` frame. */
-  onOffers({ remote }: MemberInterest, regionId: number): void {
-    this.borrower.open(remote.peer.incarnation, regionId)
+  onOffers(sibling: MemberInterest, regionId: number): void {
+    this.#announcedBlocks.set(sibling, regionId)
     this.reviewSoon()
   }
 
@@ -140,15 +143,18 @@ export class FilterSharing {
     const incarnations = new Set(siblings.map(({ remote }) => remote.peer.incarnation))
     this.#lender.retainSiblings(incarnation => incarnations.has(incarnation))
     this.borrower.retainLenders(incarnation => incarnations.has(incarnation))
-    const relay = this.#components.relay.ownRelay
-    const borrowers = siblings.filter(sibling => this.#canShare(sibling))
-    const steps =
-      relay === undefined && borrowers.length > 0 ? this.#lendAll(members) : this.#borrowAll(members, relay)
+    if (this.#lender.hasFormerBlocks) this.reviewSoon(RETRY_MS)
+    const relay = siblings.find(({ remote }) => remote.peer.nodeId === this.#components.relay.ownRelay)
+    const borrowers = relay === undefined ? siblings.filter(sibling => this.#canShare(sibling)) : []
+    const settled = members.filter(member => member.remote.isSettled && this.#canShare(member))
+    let steps = this.#endAll(settled)
+    if (relay !== undefined) steps = this.#borrowAll(settled, relay)
+    else if (borrowers.length > 0) steps = this.#lendAll(settled)
     for (const step of steps) {
       if (step !== 'none') this.reviewSoon(step === 'copied' ? REVIEW_MS : RETRY_MS)
       if (step === 'copied') break
     }
-    if (relay === undefined) for (const sibling of borrowers) this.#inform(sibling)
+    for (const sibling of borrowers) this.#inform(sibling)
   }
 
   /** True if the member is linked, and runs a release that shares Bloom filters. */
@@ -174,50 +180,65 @@ export class FilterSharing {
         return this.#own?.location
       })
     }
-    for (const member of members) {
-      const { remote } = member
+    for (const { remote } of members) {
       const { nodeId, incarnation } = remote.peer
-      if (!remote.isSettled || !this.#canShare(member) || this.#lender.progressOf(incarnation) !== undefined)
-        continue
+      if (this.#lender.progressOf(incarnation) !== undefined) continue
       if (remote.loan !== undefined) yield this.#endLoan(remote)
       else yield this.#lend({ ...remote.progress, incarnation }, lent => filters.lend(nodeId, lent))
     }
   }
 
   #lend(...args: Parameters<FilterLender['lend']>): Step {
-    if (!this.#lender.lend(...args)) return 'retry'
-    this.#informed.clear()
-    return 'copied'
+    if (this.#lender.lend(...args)) {
+      this.#informed.clear()
+      return 'copied'
+    }
+    if (!this.#hasWarned)
+      this.#components.logger.warn(
+        'cannot allocate shared memory, so each worker keeps its own routing tables; allow the shmget system call',
+        {
+          event: 'interest.sharing-refused',
+        },
+      )
+    this.#hasWarned = true
+    return 'retry'
   }
 
-  /** `relay` is undefined if this member has no sibling to share with. */
-  *#borrowAll(members: readonly MemberInterest[], relay: PeerAddress | undefined): Generator<Step> {
-    const offers =
-      relay === undefined ? new Map<Incarnation, DescribedOffer>() : this.borrower.offersOf(relay.incarnation)
+  *#borrowAll(members: readonly MemberInterest[], relay: MemberInterest): Generator<Step> {
+    const { incarnation } = relay.remote.peer
+    const regionId = this.#announcedBlocks.get(relay)
+    if (regionId !== undefined && !this.borrower.open(incarnation, regionId)) yield 'retry'
+    const offers = this.borrower.offersOf(incarnation)
     if (offers.size > 0) this.#releaseOwn()
-    for (const member of members) {
-      const { remote } = member
-      if (!remote.isSettled || !this.#canShare(member)) continue
+    for (const { remote } of members) {
       const offer = offers.get(remote.peer.incarnation)
-      const isUsable = offer?.generation === remote.progress.generation
-      yield this.#reviewLoan(remote, isUsable ? offer : undefined, relay !== undefined)
+      const usable = offer?.generation === remote.progress.generation ? offer : undefined
+      yield remote.loan === undefined
+        ? this.#startLoan(remote, usable)
+        : this.#renewLoan(remote, remote.loan, usable)
     }
   }
 
-  /** A loan from a former relay stays until the new one has an offer, so that the workers do not all hold private copies meanwhile. */
-  #reviewLoan(remote: RemoteInterest, offer: DescribedOffer | undefined, hasRelay: boolean): Step {
-    const { loan } = remote
-    const mayBorrow = !this.#components.needsChecksums(remote.peer.nodeId)
-    if (loan === undefined) {
-      if (offer === undefined || !mayBorrow) return 'none'
-      return offer.sequence >= remote.progress.sequence && this.#borrow(remote, offer) ? 'none' : 'retry'
-    }
+  /** For a member without siblings. */
+  *#endAll(members: readonly MemberInterest[]): Generator<Step> {
+    for (const { remote } of members) if (remote.loan !== undefined) yield this.#endLoan(remote)
+  }
+
+  #startLoan(remote: RemoteInterest, offer: DescribedOffer | undefined): Step {
+    if (offer === undefined || this.#components.needsChecksums(remote.peer.nodeId)) return 'none'
+    const isRelayBehind = offer.sequence < remote.progress.sequence
+    return isRelayBehind || !this.#borrow(remote, offer) ? 'retry' : 'none'
+  }
+
+  #renewLoan(remote: RemoteInterest, loan: FilterLoan, offer: DescribedOffer | undefined): Step {
     loan.trim()
-    if (!mayBorrow || !hasRelay || loan.matchesAll) return this.#endLoan(remote)
-    if (offer === undefined || (offer.block === loan.block && !loan.isWithdrawn))
-      return loan.isWithdrawn ? this.#endLoan(remote) : 'none'
-    // The former relay may have acknowledged changes that the new one lacks. The repair tells how far they can reach.
+    if (loan.matchesAll || this.#components.needsChecksums(remote.peer.nodeId)) return this.#endLoan(remote)
+    // A former relay's loan stays until the new one has an offer, so that the workers do not all hold private copies meanwhile.
+    if (offer === undefined) return loan.isWithdrawn ? this.#endLoan(remote) : 'none'
+    const isSameOffer = offer.block === loan.block && !loan.isWithdrawn
+    if (isSameOffer) return 'none'
     if (!this.#borrow(remote, offer)) return this.#endLoan(remote)
+    // The former relay may have acknowledged changes that the new one lacks. The repair tells how far they can reach.
     remote.markStale()
     return 'none'
   }

@@ -70,6 +70,11 @@ export class BloomTable<Owner> {
     while (owners.length > 0 && owners.at(-1) === undefined) owners.pop()
   }
 
+  /** Call before a shared table's memory is unmapped. A later access throws, instead of crashing the process. */
+  close(): void {
+    this.#segments.length = 0
+  }
+
   /** Writes one segment of a column. `words` has one bit per position, lowest first. */
   writeSegment(column: number, index: number, words: Uint32Array): void {
     this.#requireWritable()

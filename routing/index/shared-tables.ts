@@ -147,6 +147,7 @@ export class SharedTables implements SharedFilters {
       if (used.size > 0) return
       this.#index.tables.delete(table)
       this.#tables.delete(region.id)
+      table.close()
       region.close()
     }
     return { table, column, release }

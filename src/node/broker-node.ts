@@ -365,9 +365,11 @@ export class BrokerNode implements NodeStatusSource {
       },
       onSuspended: detail => {
         this.parts.eventLog.add('suspended', nodeId, detail)
+        this.interest.expectLinks()
         this.mqtt.sessions.setSuspended(true)
       },
       onResumed: (lost, hasReregistered) => {
+        this.interest.expectLinks()
         if (hasReregistered) this.#routeRecovery.begin()
         this.parts.eventLog.add(
           'resumed',

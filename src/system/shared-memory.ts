@@ -1,6 +1,6 @@
 /**
- * System V shared memory. Unlike a file in /dev/shm, it is not subject to a container's 64 MiB limit, and leaves nothing behind when
- * processes are killed. The layouts and constants are those of 64-bit Linux on x64 and arm64.
+ * System V shared memory. Unlike a file in /dev/shm, it is not subject to a container's 64 MiB limit, and is freed even if
+ * its processes are killed. The layouts and constants are those of 64-bit Linux on x64 and arm64.
  */
 import type { SharedMemory, SharedRegion } from '../../core/ports/shared-memory.ts'
 import { loadWithFfi } from './ffi.ts'

@@ -22,6 +22,18 @@ describe('Bloom filters that the workers of a machine share', () => {
     }
   }
 
+  /** Subscribes on a0 while the relay takes 400 ms to respond. Returns the barrier's outcome. */
+  async function subscribeSlowly(filter: string): Promise<boolean | undefined> {
+    let isApplied: boolean | undefined
+    world.stall('a1')
+    world.node('a0').subscribe(filter)
+    world.node('a0').exchange.whenApplied('settled', limits.settledMs, result => (isApplied = result))
+    await world.advance(400)
+    world.resume('a1')
+    await world.advance(10)
+    return isApplied
+  }
+
   beforeEach(() => {
     world = new SharingWorld()
   })
@@ -87,16 +99,24 @@ describe('Bloom filters that the workers of a machine share', () => {
     assert.equal((await world.subscribe('a0', 'x')).isApplied, false)
   })
 
-  it('apply a pattern that has overtaken a covered change, without waiting for a retry', async () => {
+  it('apply a large delta that has overtaken a covered one, without a repair and without waiting for a retry', async () => {
     await world.start(...ONE_MACHINE)
+    for (let round = 0; round < 10; round++) await subscribeSlowly(`slow/${round}`)
     world.stall('a1')
     world.node('a0').subscribe('x')
     await world.advance(25)
-    world.node('a0').subscribe('wild/#')
-    await world.advance(25)
+    for (let i = 0; i < 1000; i++) world.node('a0').subscribe(`many/${i}`)
+    await world.advance(500)
     world.resume('a1')
     await world.advance(10)
-    assert.deepEqual(world.lacking('a0', 'wild/x'), [])
+    assert.deepEqual(
+      world
+        .node('a2')
+        .exchange.status()
+        .find(({ nodeId }) => nodeId === 'a0')?.sequence,
+      1011,
+    )
+    assert.equal(world.total('repairs'), 0)
   })
 
   it('work while the relay is stalled, without forwarding other topics', async () => {
@@ -114,19 +134,9 @@ describe('Bloom filters that the workers of a machine share', () => {
 
   it('are not bypassed while the relay is slow, and a barrier then waits for it', async () => {
     await world.start(...ONE_MACHINE)
-    const subscribeSlowly = async (round: number): Promise<boolean | undefined> => {
-      let isApplied: boolean | undefined
-      world.stall('a1')
-      world.node('a0').subscribe(`x/${round}`)
-      world.node('a0').exchange.whenApplied('settled', limits.settledMs, result => (isApplied = result))
-      await world.advance(400)
-      world.resume('a1')
-      await world.advance(10)
-      return isApplied
-    }
-    for (let round = 0; round < 10; round++) await subscribeSlowly(round)
+    for (let round = 0; round < 10; round++) await subscribeSlowly(`slow/${round}`)
     world.sent = []
-    assert.equal(await subscribeSlowly(10), true)
+    assert.equal(await subscribeSlowly('x'), true)
     assert.deepEqual(world.deltaReceivers(), ['a1'])
   })
 
@@ -297,6 +307,31 @@ describe('Bloom filters that the workers of a machine share', () => {
     await world.start(...ONE_MACHINE)
     assert.deepEqual(await world.subscribe('a0', 'x'), CONFIRMED)
     assert.deepEqual(world.loans(), { a0: 0, a1: 0, a2: 0, a3: 0 })
+    assert.equal(
+      world.node('a1').logger.lines.filter(line => line.includes('cannot allocate shared memory')).length,
+      1,
+    )
+  })
+
+  it('are borrowed once a worker can map the memory', async () => {
+    const { memoryOf } = world
+    let isRefused = true
+    world.memoryOf = (nodeId, process) => {
+      const memory = memoryOf(nodeId, process)!
+      return { ...memory, open: (id, byteLength) => (isRefused ? undefined : memory.open(id, byteLength)) }
+    }
+    await world.start(...ONE_MACHINE)
+    isRefused = false
+    await world.advance(2000)
+    assert.deepEqual(world.loans(), { a0: 3, a1: 0, a2: 3, a3: 3 })
+  })
+
+  it('free the former control block of a worker that has left and returned', async () => {
+    await world.start(...ONE_MACHINE)
+    const before = world.memory.bytes
+    await world.lapse('a2', 3000)
+    await world.advance(10_000)
+    assert.deepEqual([world.loans(), world.memory.bytes], [{ a0: 3, a1: 0, a2: 3, a3: 3 }, before])
   })
 
   it('exclude the members of release 0.7.0, which get every delta directly', async () => {
@@ -342,7 +377,8 @@ describe('Bloom filters that the workers of a machine share', () => {
           confirmed.delete(topic)
           world.node(subscription.nodeId).unsubscribe(subscription.filter)
         } else if (roll < 0.88) world.stall(nodeId)
-        else if (roll < 0.89) node.exchange.markStale()
+        else if (roll < 0.885) node.exchange.markStale()
+        else if (roll < 0.89) node.transport.disconnect(pick(others(nodeId)))
         else if (roll < 0.895) for (let i = 0; i < 2500; i++) node.subscribe(`grow/${step}/${i}`)
         else if (roll < 0.905) {
           await world.kill(nodeId)

@@ -63,12 +63,27 @@ export class SharingWorld extends InterestWorld {
     this.leave(node)
   }
 
-  stall(nodeId: string): void {
-    this.#stalled.getOrInsert(nodeId, [])
+  /** Pauses a member, which the others drop meanwhile. It then returns with the same incarnation, as after a lost lease. */
+  async lapse(nodeId: string, durationMs: number): Promise<void> {
+    const { clock, exchange } = this.node(nodeId)
+    const announce = (absentId?: string): void => {
+      const present = [...this.members.values()].filter(({ address }) => address.nodeId !== absentId)
+      for (const node of present) {
+        const peers = present.filter(other => other !== node).map(({ address }) => address)
+        node.exchange.setMembers(peers)
+        node.transport.setMembers(peers)
+      }
+    }
+    clock.stop()
+    announce(nodeId)
+    await this.advance(durationMs)
+    clock.continue()
+    exchange.markStale()
+    announce()
   }
 
-  isStalled(nodeId: string): boolean {
-    return this.#stalled.has(nodeId)
+  stall(nodeId: string): void {
+    this.#stalled.getOrInsert(nodeId, [])
   }
 
   resume(nodeId: string): void {

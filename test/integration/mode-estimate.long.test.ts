@@ -73,7 +73,7 @@ describe('the estimate of etcd mode, compared with etcd after a switch', functio
       })
       await world.clock.advance(62_000)
       const prefix = coordinationKeys('test').routesOf(node.nodeId, node.coordinator.incarnation)
-      const estimate = etcdLoadOf(node.exchange.feedLoad(), prefix.length)
+      const estimate = etcdLoadOf(node.exchange.feeds.feedLoad(), prefix.length)
 
       const writes = recordWrites(node, prefix)
       await world.begin(node, 'etcd')

@@ -327,7 +327,9 @@ describe('Subscription modes (gossip and etcd) and the switch between them (phas
     world.service.quotaBytes = 400_000
     const refused = await world.settled(first.request('etcd'))
     assert.equal(!refused.isAccepted && refused.refusal, 'quota')
-    const check = await world.settled(first.coordinator.mode.check('etcd', first.exchange.recordedBytes()))
+    const check = await world.settled(
+      first.coordinator.mode.check('etcd', first.exchange.feeds.recordedBytes()),
+    )
     assert.equal(check.refusal?.refusal, 'quota')
     world.service.quotaBytes = 100_000_000
     first.hold('compare')

@@ -94,7 +94,7 @@ describe('SharedDispatchLog', () => {
 
 describe('SharedDispatchLog with many groups', () => {
   it('forgets the oldest messages once they have about a million records in total', () => {
-    const log = new SharedDispatchLog({ rememberShared: () => undefined })
+    const log = new SharedDispatchLog({ rememberShared: () => 0 })
     const targets = Array.from({ length: 100 }, (_, i) => ({ group: `g${i}`, filter: 't' }))
     const recordsOf = (number: number): number => log.of({ incarnation: 1, number }, []).length
     for (let number = 1; number <= 11_000; number++)

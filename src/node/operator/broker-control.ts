@@ -320,18 +320,18 @@ export class BrokerControl implements NodeControl {
 
   setMode(to: SubscriptionMode, isForced = false): Promise<ModeAnswer> {
     const { coordinator, interest } = this.#context
-    return coordinator.mode.request(to, isForced ? 0 : interest.recordedBytes())
+    return coordinator.mode.request(to, isForced ? 0 : interest.feeds.recordedBytes())
   }
 
   checkMode(to: SubscriptionMode): Promise<SwitchCheck> {
     const { coordinator, interest } = this.#context
-    return coordinator.mode.check(to, interest.recordedBytes())
+    return coordinator.mode.check(to, interest.feeds.recordedBytes())
   }
 
   etcdModeLoad(): EtcdLoad {
     const { nodeId, interest } = this.#context
     const prefix = this.#keys.routesOf(nodeId, this.#member(nodeId)?.incarnation ?? 0)
-    return etcdLoadOf(interest.feedLoad(), prefix.length)
+    return etcdLoadOf(interest.feeds.feedLoad(), prefix.length)
   }
 
   async #owner(clientId: ClientId): Promise<SessionOwner | undefined> {

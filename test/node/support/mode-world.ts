@@ -184,7 +184,7 @@ export class ModeNode {
     this.transport.start(this.nodeId, incarnation)
     this.exchange.start(this.nodeId, incarnation)
     this.coordinator.mode.serve(this.exchange.feeds, () =>
-      etcdLoadOf(this.exchange.feedLoad(), ROUTE_PREFIX_BYTES),
+      etcdLoadOf(this.exchange.feeds.feedLoad(), ROUTE_PREFIX_BYTES),
     )
     this.#meet(this.coordinator.members)
   }
@@ -215,7 +215,7 @@ export class ModeNode {
   }
 
   request(to: SubscriptionMode): Promise<ModeAnswer> {
-    return this.coordinator.mode.request(to, this.exchange.recordedBytes())
+    return this.coordinator.mode.request(to, this.exchange.feeds.recordedBytes())
   }
 
   /** Keeps a mode switch in `phase`, by withholding this node's acknowledgement, until `release` is called. */
