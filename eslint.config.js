@@ -18,8 +18,8 @@ const ambientMembers = [
   { object: 'globalThis', property: 'process', message: 'The process belongs to the CLI.' },
 ]
 const literalSpread = {
-  selector: 'ObjectExpression > SpreadElement > ObjectExpression',
-  message: 'List the properties directly, and let the formatter wrap them.',
+  selector: 'ObjectExpression > SpreadElement > ObjectExpression, SpreadElement > ArrayExpression',
+  message: 'List the items directly, and let the formatter wrap them.',
 }
 const ownersOfAmbient = [
   'cli/**',

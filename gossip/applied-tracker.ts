@@ -151,7 +151,9 @@ export class AppliedTracker {
     for (const waits of Object.values(this.#waits)) for (const wait of waits) this.#end(wait, false)
   }
 
-  /** Call when a barrier begins or a peer's delta arrives. That is concurrent activity if a barrier is pending, or above the gossip rate. */
+  /**
+   * Call when a barrier begins or a peer's delta arrives. That is concurrent activity if a barrier is pending, or above the gossip rate.
+   */
   noteActivity(isAboveRate = false): void {
     const { settled, quorum, all } = this.#waits
     if (isAboveRate || settled.size + quorum.size + all.size > 0) this.#busyAtMs = this.#clock.now()

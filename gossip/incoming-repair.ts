@@ -11,7 +11,9 @@ interface RepairTarget {
   readonly stats: InterestStats
 }
 
-/** Writes the parts of one repair to the index, as far as they agree with its announcement. Methods return the protocol violation, if any. */
+/**
+ * Writes the parts of one repair to the index, as far as they agree with its announcement. Methods return the protocol violation, if any.
+ */
 export class IncomingRepair {
   readonly announced: RepairBegin
   readonly #target: RepairTarget

@@ -337,7 +337,10 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.#wakeDigests()
   }
 
-  /** Treats the deltas that the relay has covered like received ones. Their origins send digests, so this runs about once per second at least. */
+  /**
+   * Treats the deltas that the relay has covered like received ones. Their origins send digests, so this runs about once per second at
+   * least.
+   */
   #countCovered(): void {
     const covered = this.sharing?.borrower.takeCovered()
     if (covered === undefined || covered.deltas === 0) return

@@ -17,7 +17,10 @@ export interface QueueDeclaration {
    * Without it, the queue may grow to its share of the disk (PROTOCOL 1.17).
    */
   readonly maxBytes?: number | undefined
-  /** If true, the queue is a stream log: it refuses new consumers, and drops its oldest messages at its limit instead of refusing publishers. */
+  /**
+   * If true, the queue is a stream log: it refuses new consumers, and drops its oldest messages at its limit instead of refusing
+   * publishers.
+   */
   readonly streamOnly?: boolean | undefined
   /** Set for a default dead-letter queue, which clients cannot use. */
   readonly usage?: 'dead-letters' | undefined
@@ -203,7 +206,10 @@ export interface PurgeProgress {
 
 export interface RedriveResult {
   readonly redriven: number
-  /** The requested count minus `redriven`. A message is not redriven if its source queue is unknown, deleted, unreachable or full, or the hook or a rule still fails. */
+  /**
+   * The requested count minus `redriven`. A message is not redriven if its source queue is unknown, deleted, unreachable or full, or the
+   * hook or a rule still fails.
+   */
   readonly remaining: number
 }
 
@@ -301,7 +307,10 @@ export interface QueueConsumer {
   requestCredit?(hasPriority: boolean): void
   /** Called when the partition has confirmed the latest credit change, or cannot do so because the consumer is not attached to it. */
   creditConfirmed?(): void
-  /** Called when the partition has closed or become unreachable. It redelivers the consumer's messages, and the next attachment starts empty. */
+  /**
+   * Called when the partition has closed or become unreachable. It redelivers the consumer's messages, and the next attachment starts
+   * empty.
+   */
   detached?(): void
   /** Tells a stream reader that it is at the partition's end. Later offsets exceed `watermarkUs`, if it is given. */
   caughtUp?(watermarkUs: number | undefined): void
@@ -321,7 +330,9 @@ export interface QueueAttachment {
 export interface PartitionAttachment extends QueueAttachment {
   /** Announces the consumer's credit. If it is unchanged, the partition restarts the consumer's timeout. */
   creditChanged(): void
-  /** Completes a message that the partition does not count as held by this consumer: one read as a stream, or delivered before `detached`. */
+  /**
+   * Completes a message that the partition does not count as held by this consumer: one read as a stream, or delivered before `detached`.
+   */
   remove(message: MessageRef): void
 }
 

@@ -69,7 +69,9 @@ export interface OwnCoverage {
   merge(other: RetainedCoverage): void
   /** Keeps the current period from growing beyond this time, because later changes may still be in a batch. Infinity lifts the limit. */
   limitTo(untilMs: number): void
-  /** Extends or shortens the coverage to this time, and lowers the limit to it. What it takes back is covered again once the limit rises. */
+  /**
+   * Extends or shortens the coverage to this time, and lowers the limit to it. What it takes back is covered again once the limit rises.
+   */
   interruptAt(atMs: number): void
   /** Leaves a gap from the end of the current period to this time. */
   skipTo(atMs: number): void
@@ -97,7 +99,9 @@ export interface RetainedCursor {
   close(): void
 }
 
-/** A set of topics that takes about one bit for each that has a retained message. An iteration may miss topics if one is added meanwhile. */
+/**
+ * A set of topics that takes about one bit for each that has a retained message. An iteration may miss topics if one is added meanwhile.
+ */
 export interface TopicSet extends Iterable<string> {
   readonly size: number
   add(topic: string): void
@@ -224,7 +228,9 @@ export interface RetainedReplica {
   clockConfirmed(): void
 }
 
-/** Placement of large retained payloads. Each belongs on two or three nodes, which every node derives from the topic and the member list. */
+/**
+ * Placement of large retained payloads. Each belongs on two or three nodes, which every node derives from the topic and the member list.
+ */
 export interface RetainedPayloads {
   /** True if this node should store the topic's payload: always for a small one, by placement for a large one. */
   keepsHere(topic: string, payloadBytes: number): boolean

@@ -76,7 +76,10 @@ function idOf({ remote }: MemberInterest): NodeId {
 }
 
 export class DeltaSender {
-  /** How long the cluster must have been quiet for a batch to leave early: the latest interval, or Infinity if churn has filled a large batch. */
+  /**
+   * How long the cluster must have been quiet for a batch to leave early: the latest interval, or Infinity if churn has filled a large
+   * batch.
+   */
   quietMs = 0
   readonly retryDelay: RetryDelay
   readonly #components: DeltaSpreaderComponents

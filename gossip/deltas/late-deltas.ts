@@ -25,7 +25,9 @@ export class LateDeltas {
     this.#budget = new RateLimit(clock, perSecond, BURST_SECONDS * perSecond)
   }
 
-  /** Calls `repeat` if some of `members` are late in acknowledging `sequence`. If most are, the cause is load, and a repeat would add to it. */
+  /**
+   * Calls `repeat` if some of `members` are late in acknowledging `sequence`. If most are, the cause is load, and a repeat would add to it.
+   */
   watch(sequence: number, members: readonly MemberInterest[], batchingMs: number, repeat: () => void): void {
     this.#clock.schedule(batchingMs + ROUND_TRIP_MS, () => {
       const late = members.filter(member => member.hasConfirmed && !member.hasApplied(sequence))

@@ -83,7 +83,9 @@ export class FilterLender {
     return this.#offers.get(incarnation)?.state
   }
 
-  /** Offers the Bloom filter that `place` puts in shared memory, until the index releases its column. Returns false if there is no space. */
+  /**
+   * Offers the Bloom filter that `place` puts in shared memory, until the index releases its column. Returns false if there is no space.
+   */
   lend(state: LentState, place: (lent: LentColumn) => FilterLocation | undefined): boolean {
     const free = this.#slots.findIndex(offer => !this.#isOffered(offer) && !this.#isBorrowed(offer))
     const slot = free === -1 ? this.#slots.length : free
@@ -121,7 +123,9 @@ export class FilterLender {
     }
   }
 
-  /** Returns true if the sibling need not get the delta, nor any other up to `progressOf` its origin. The caller must acknowledge for it. */
+  /**
+   * Returns true if the sibling need not get the delta, nor any other up to `progressOf` its origin. The caller must acknowledge for it.
+   */
   covers(incarnation: Incarnation, delta: InterestDelta): boolean {
     const offer = this.#offers.get(delta.incarnation)
     const sibling = this.#siblings.get(incarnation)

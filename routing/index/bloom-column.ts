@@ -1,4 +1,6 @@
-/** One node's Bloom filter, which is a column of a `BloomTable`. Invariant: unless it is borrowed, `checksums` describe the set positions. */
+/**
+ * One node's Bloom filter, which is a column of a `BloomTable`. Invariant: unless it is borrowed, `checksums` describe the set positions.
+ */
 import {
   bitmapChecksum,
   HASH_POSITIONS,

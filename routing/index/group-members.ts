@@ -4,7 +4,9 @@ import { packetBytesOf, queuedBytes, type Publication } from '../../core/publica
 import { eligibility, type BacklogEntry, type Eligibility } from '../../core/shared-members.ts'
 import { FullMembers } from './full-members.ts'
 
-/** A key tries this many of the connected members, so that its choice stays the same while others stall. It then tries only responsive ones. */
+/**
+ * A key tries this many of the connected members, so that its choice stays the same while others stall. It then tries only responsive ones.
+ */
 const STABLE_CHOICES = 16
 /** Up to this many members, asking each for its queue space is as cheap as `FullMembers`. */
 const SCANNED_MAX = 16

@@ -73,7 +73,9 @@ interface GroupState {
   readonly number: number
   /** Round-robin counter. */
   turn: number | undefined
-  /** Recent refusals of any message. They do not count for the last resorts: a node that refuses one topic can be the only one for the next. */
+  /**
+   * Recent refusals of any message. They do not count for the last resorts: a node that refuses one topic can be the only one for the next.
+   */
   refusals: Refusals | undefined
   /** Cached forwarding targets, indexed by `Eligibility`. */
   readonly targets: SharedTarget[]
@@ -338,7 +340,10 @@ export class SharedGroups {
     return this.#candidates.length === 1 ? all : this.#gather(group, publication, except, eligibility.ready)
   }
 
-  /** Gathers candidates, sorted so that all nodes agree on the order. Returns their total member count. `isStalledOnly` omits offline members. */
+  /**
+   * Gathers candidates, sorted so that all nodes agree on the order. Returns their total member count. `isStalledOnly` omits offline
+   * members.
+   */
   #gather(
     { local, remote }: MatchedGroup,
     publication: Publication,

@@ -117,7 +117,10 @@ export class BatchSender {
     this.#secondBackups?.clear()
   }
 
-  /** Sends the pending batches, and then an empty one outside any stream, which tells the member that nothing follows. Later messages are not deferred. */
+  /**
+   * Sends the pending batches, and then an empty one outside any stream, which tells the member that nothing follows. Later messages are
+   * not deferred.
+   */
   stop(): void {
     this.#timer?.cancel()
     this.#backups = []

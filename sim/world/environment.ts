@@ -108,7 +108,10 @@ export abstract class Environment {
   readonly uncaughtErrors: string[] = []
   /** Every start of a process, under its configured id, and of a promoted replica, under both its member name and its configured id. */
   readonly starts: { readonly nodeId: NodeId; readonly atMs: number }[] = []
-  /** Times at which a node lost its machine or unsynced commits, or its replica was promoted, so its sessions might not resume from its disk. */
+  /**
+   * Times at which a node lost its machine or unsynced commits, or its replica was promoted, so its sessions might not resume from its
+   * disk.
+   */
   readonly permanentEnds: { readonly nodeId: NodeId; readonly atMs: number }[] = []
   /** Nodes that served clients from a damaged disk. */
   readonly servedDamaged: { readonly nodeId: NodeId; readonly atMs: number }[] = []

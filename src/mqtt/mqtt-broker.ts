@@ -199,7 +199,10 @@ export class MqttBroker {
     }
   }
 
-  /** Loads a replica ahead of its promotion. Its owner may be serving until then, so no expiry, will delay or wait for a tail starts earlier. */
+  /**
+   * Loads a replica ahead of its promotion. Its owner may be serving until then, so no expiry, will delay or wait for a tail starts
+   * earlier.
+   */
   async #preload(
     restore: (stored: StoredSession) => void,
     queuedMax: number,

@@ -46,20 +46,25 @@ describe('updating a durable queue on two real nodes', function () {
     })
     await publish('a/1')
     const { code, stdout, stderr } = await runCli([
-      ...['queues', 'update', 'a', '--admin', new URL(mesh.node(0).adminUrl).host, '--json'],
-      ...[
-        '--filter',
-        'a/2',
-        '--filter',
-        'a/3',
-        '--max-bytes',
-        '2GiB',
-        '--ack-timeout-ms',
-        '1s',
-        '--ack-timeout-ms',
-        '5m',
-      ],
-      ...['--no-max-age-ms', '--no-dead-letters', '--ordered=no'],
+      'queues',
+      'update',
+      'a',
+      '--json',
+      '--filter',
+      'a/2',
+      '--filter',
+      'a/3',
+      '--max-bytes',
+      '2GiB',
+      '--ack-timeout-ms',
+      '1s',
+      '--ack-timeout-ms',
+      '5m',
+      '--no-max-age-ms',
+      '--no-dead-letters',
+      '--ordered=no',
+      '--admin',
+      new URL(mesh.node(0).adminUrl).host,
     ])
     assert.equal(code, 0, stderr)
     const { status, ...options } = JSON.parse(stdout) as QueueView

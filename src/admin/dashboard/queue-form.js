@@ -59,7 +59,10 @@ export function queueForm() {
   return form
 }
 
-/** The API accepts any name, and the first dead letter creates that queue. In a form, an unknown name is more likely a slip. @param {string} name */
+/**
+ * The API accepts any name, and the first dead letter creates that queue. In a form, an unknown name is more likely a slip. @param {string}
+ * name
+ */
 async function checkExists(name) {
   /** @type {QueuesView} */
   const { queues } = await ask('api/v1/queues')

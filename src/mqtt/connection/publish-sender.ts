@@ -67,7 +67,9 @@ export class PublishSender implements SessionClient {
   readonly #services: SenderServices
   readonly inflightMax: number
   readonly topicAliasMax: number
-  /** The stream's pending bytes, sampled only on drain and while the connection's output is empty, because sampling per packet is expensive. */
+  /**
+   * The stream's pending bytes, sampled only on drain and while the connection's output is empty, because sampling per packet is expensive.
+   */
   #pendingBytes = 0
   /** Whether the node may acknowledge. A true value is reused while output is pending; the connection checks again before it flushes. */
   #mayAct = false
@@ -107,7 +109,10 @@ export class PublishSender implements SessionClient {
     return this.connection.outputLength + this.unreadBytes > limits.clientOutputBytesMax + this.replayedBytes
   }
 
-  /** Called when the stream drains. Resamples even if output is buffered: a stale sample would stall queued messages, as no drain may follow. */
+  /**
+   * Called when the stream drains. Resamples even if output is buffered: a stale sample would stall queued messages, as no drain may
+   * follow.
+   */
   drained(): void {
     this.replayedBytes = 0
     this.#pendingBytes = this.connection.pendingBytes

@@ -1,7 +1,8 @@
 /**
  * Finds out whether a write that subscribers have received was replaced by one of which this member has no record (PROTOCOL 10.13).
  *
- * Invariant: a doubt is resolved only after all members have flushed their forwards, so that the result neither overtakes nor duplicates one.
+ * Invariant: a doubt is resolved only after all members have flushed their forwards, so that the result neither overtakes nor duplicates
+ * one.
  */
 import { evictOldest } from '../../../core/collections/evict-oldest.ts'
 import { wallMsOf } from '../../../core/hybrid-clock.ts'

@@ -10,7 +10,9 @@ interface Replica extends Pick<RetainedReplica, 'entryOf' | 'discard'> {
   readonly coverage: CoverageTracker
 }
 
-/** Removes expired and excess tombstones. An expired message becomes one, or a node with the topic's previous message would restore that. */
+/**
+ * Removes expired and excess tombstones. An expired message becomes one, or a node with the topic's previous message would restore that.
+ */
 export function* expiryScan(
   replica: Replica,
   index: RetainedIndex,

@@ -117,7 +117,10 @@ export class RetainedDelivery {
     }
   }
 
-  /** Call after a live message was sent or queued. Drops its topic's pending message, unless that is newer. `heldAt` is a held message's position. */
+  /**
+   * Call after a live message was sent or queued. Drops its topic's pending message, unless that is newer. `heldAt` is a held message's
+   * position.
+   */
   afterLive(message: Publication, heldAt = Infinity): void {
     const levels = message.topic.split('/')
     for (const replay of this.#replays)

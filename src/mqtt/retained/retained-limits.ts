@@ -33,7 +33,10 @@ const RESERVE_FACTOR = 1.1
  * margin keeps that error from causing a refusal.
  */
 const LOOKUP_MARGIN_MESSAGES = 64
-/** Other members count batched messages about two seconds late, so new topics and a tenant's messages are batched only this far from a limit. */
+/**
+ * Other members count batched messages about two seconds late, so new topics and a tenant's messages are batched only this far from a
+ * limit.
+ */
 const SPARE_MESSAGES_MIN = 10_000
 const SPARE_SHARE_MIN = 0.1
 

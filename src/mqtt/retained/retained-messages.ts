@@ -189,8 +189,8 @@ export class RetainedMessages implements RetainedReplica {
    * Handles a PUBLISH with RETAIN: replaces the topic's message, or deletes it if the payload is empty [MQTT-3.3.1-6],
    * and stamps the publication so that peers do the same. If a limit prevents storing it, keeps the old message, reports
    * that and returns false. The caller must wait for the journal commit before acknowledging. A large payload stays on this
-   * node until its assigned nodes have it. `isAdmitted` skips the limits, because the message will be acknowledged. `time` backdates the stamp,
-   * so that the publication may lose against the stored one.
+   * node until its assigned nodes have it. `isAdmitted` skips the limits, because the message will be acknowledged. `time` backdates the
+   * stamp, so that the publication may lose against the stored one.
    */
   publish(publication: Publication, isAdmitted = false, time?: number): boolean {
     const { topic, payload, properties, publisher } = publication

@@ -1,8 +1,8 @@
 /**
  * Repeats a topic's stored write to the clients whose last retained write on that topic is an older one (PROTOCOL 10.13).
  *
- * Invariant: a write that is stored but whose forward may still arrive is not repeated, because it would overtake messages that are in order.
- * That does not apply to a session that has had the write.
+ * Invariant: a write that is stored but whose forward may still arrive is not repeated, because it would overtake messages that are in
+ * order. That does not apply to a session that has had the write.
  */
 import { evictOldest } from '../../../core/collections/evict-oldest.ts'
 import { timeOfWallMs, wallMsOf } from '../../../core/hybrid-clock.ts'
@@ -119,8 +119,9 @@ export class RetainedRepeats implements RepeatPort {
   }
 
   /**
-   * A repeat that is queued early survives a crash, except at QoS 0. It is premature if a tail can still change the order, or if the write was
-   * stored before this process started, because its forward may then have been awaited. A deletion cannot wait, since its tombstone expires.
+   * A repeat that is queued early survives a crash, except at QoS 0. It is premature if a tail can still change the order, or if the write
+   * was stored before this process started, because its forward may then have been awaited. A deletion cannot wait, since its tombstone
+   * expires.
    */
   #mayRepeatEarly(session: Recipient, topic: string): boolean {
     if (hasTails(session)) return false
@@ -138,7 +139,9 @@ export class RetainedRepeats implements RepeatPort {
     this.skippedForward(session, write)
   }
 
-  /** Does not wait for the flush, because a crash or migration would lose the postponed repeat. A tail, however, may still bring the write. */
+  /**
+   * Does not wait for the flush, because a crash or migration would lose the postponed repeat. A tail, however, may still bring the write.
+   */
   skippedForward(session: Recipient, write: RetainedEntry): void {
     const { topic } = write
     if (!this.#awaited.has(topic) || hasTails(session) || !this.#stored.isCurrent(write)) return

@@ -4,7 +4,8 @@
  * The index entry has no payload, but refers to the whole message while it is cached. The index also keeps small payloads in a compact
  * form, while it has space, so that replays need no read for them.
  *
- * Invariants: a payload that the journal has not committed is never evicted to make room; every read calls back once, unless the node stops.
+ * Invariants: a payload that the journal has not committed is never evicted to make room; every read calls back once, unless the node
+ * stops.
  */
 import { errorMessage, GrapevineError } from '../../../core/errors.ts'
 import { limits } from '../../../core/limits.ts'
@@ -79,8 +80,9 @@ export class StoredPayloads {
   }
 
   /**
-   * Caches a copy of the payload, if any, of an entry that was appended to the journal at `sequence`. Returns the entry to put in the index.
-   * With `mayBypass`, it is cached only while its topic is being read, because the reader could otherwise chase a fast-changing topic forever.
+   * Caches a copy of the payload, if any, of an entry that was appended to the journal at `sequence`. Returns the entry to put in the
+   * index. With `mayBypass`, it is cached only while its topic is being read, because the reader could otherwise chase a fast-changing
+   * topic forever.
    */
   keep(entry: RetainedEntry, sequence: number, mayBypass = false): RetainedEntry {
     if (isAbsent(entry) || isTombstone(entry)) return entry

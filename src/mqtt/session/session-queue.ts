@@ -259,7 +259,9 @@ export abstract class SessionQueue implements Backlog {
     return queue.byteCount
   }
 
-  /** Ends a full session that is not stored, so that its client does not miss messages unnoticed. An operator's limit or policy prevails. */
+  /**
+   * Ends a full session that is not stored, so that its client does not miss messages unnoticed. An operator's limit or policy prevails.
+   */
   #disconnectsAtLimit(): boolean {
     const { sharesDisk, queueMessagesMax, queueDrop } = this.services.options
     const isDefault = sharesDisk === true && queueMessagesMax === Infinity && queueDrop === 'newest'

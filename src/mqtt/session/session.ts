@@ -44,7 +44,9 @@ export class Session extends SessionDelivery implements LocalDelivery {
   lastConnectAtMs: number | undefined
   readonly subscriptions: SessionSubscriptions
   #publications: ClientPublications | undefined
-  /** This node's earlier incarnations, newest first, set at its start. The session needs no further message of those above `arrivedAfter`. */
+  /**
+   * This node's earlier incarnations, newest first, set at its start. The session needs no further message of those above `arrivedAfter`.
+   */
   outlived: readonly Incarnation[] | undefined
   /** The will of the current connection, or of the last one until it is published. Only `Wills` changes it. */
   will: Will | undefined
@@ -206,8 +208,8 @@ export class Session extends SessionDelivery implements LocalDelivery {
   }
 
   /**
-   * A queued message can outlive its subscription, and a restart or migration forgets that a removed subscription was refused. Such a message
-   * is therefore sent only if the client may subscribe to its topic.
+   * A queued message can outlive its subscription, and a restart or migration forgets that a removed subscription was refused. Such a
+   * message is therefore sent only if the client may subscribe to its topic.
    */
   protected mayReadQueued(topic: string, group?: string): boolean {
     if (!this.mayRead(topic, group)) return false

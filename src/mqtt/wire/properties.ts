@@ -174,7 +174,9 @@ export function walkPropertyBlock(
   return walkProperties(bytes, block.start, block.end, packet, visit) ?? block
 }
 
-/** Validates the properties in [`start`, `end`), without the length prefix, for packet type `packet`. For `isStrict`, see `isMqttString`. */
+/**
+ * Validates the properties in [`start`, `end`), without the length prefix, for packet type `packet`. For `isStrict`, see `isMqttString`.
+ */
 export function walkProperties(
   bytes: Uint8Array,
   start: number,

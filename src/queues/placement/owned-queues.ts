@@ -45,7 +45,9 @@ export interface OwnedQueuesPorts extends OrphanedPartitionsPorts {
   readonly storeDeadLetter: (letter: Publication, kind: 'default' | 'named') => Promise<boolean>
   /** The ready members that support queues. This node is among them only while it is ready. */
   readonly candidates: () => readonly NodeId[]
-  /** False if the member lacks a capability or retained index that the partition needs, or is dedicated to an index that it does not need. */
+  /**
+   * False if the member lacks a capability or retained index that the partition needs, or is dedicated to an index that it does not need.
+   */
   readonly canOwn: (member: NodeId, declaration: QueueDeclaration) => boolean
   /** Asks a node to adopt an idle session. */
   readonly offer: (clientId: string, to: NodeId) => Promise<boolean>
