@@ -147,6 +147,7 @@ export class AppliedTracker {
   /** Times out all barriers now, while their callbacks can still write to the journal. */
   stop(): void {
     this.#relinking?.cancel()
+    this.#relinking = undefined
     this.#unnumbered = []
     for (const waits of Object.values(this.#waits)) for (const wait of waits) this.#end(wait, false)
   }

@@ -104,6 +104,18 @@ describe('a route barrier (the wait until other members have applied a subscript
     assert.deepEqual(outcomes, [true])
   })
 
+  it('at level `settled` still times out on a node that stops just after a suspension', async () => {
+    await cluster(2)
+    deafen(1)
+    a.subscribe('new')
+    await world.advance(1)
+    a.exchange.expectLinks()
+    a.exchange.stop()
+    const outcomes = barrier('settled')
+    await world.advance(500)
+    assert.deepEqual(outcomes, [false])
+  })
+
   it('at level `quorum` is not reached if exactly half of the members have applied the change', async () => {
     await cluster(4)
     deafen(2, 3)
