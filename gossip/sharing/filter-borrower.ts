@@ -137,7 +137,9 @@ export class FilterBorrower implements BorrowedFilters {
 
   pendingHolders(low: number): readonly NodeId[] {
     if (this.#ahead.size === 0) return NO_NODES
-    return [...this.#ahead].filter(loan => loan.isPending(low)).map(({ nodeId }) => nodeId)
+    let holders: NodeId[] | undefined
+    for (const loan of this.#ahead) if (loan.isPending(low)) (holders ??= []).push(loan.nodeId)
+    return holders ?? NO_NODES
   }
 
   /** The relay may have written the changes without having increased its version yet, so cached results are stale in any case. */
